@@ -63,8 +63,8 @@ def _fetch(admin: Admin, leader: Node, place: TopicPartition, offset: int, bytes
     return [checked(result, f"{place} at {admin.servers}") for topic in response.responses for result in topic.partitions]
 
 
-class PartitionTail:
-    """Follows one partition of a topic without transactions. Unlike a consumer, it has no threads and survives a fork.
+class PartitionPoller:
+    """Reads the new records of one partition that has no transactions. Unlike a consumer, it has no threads and survives a fork.
 
     One thread uses it at a time. The constructor and each method raise AdminError.
     """

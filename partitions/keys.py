@@ -173,8 +173,8 @@ class Keys:
 
     def number_of(self, key: bytes) -> int:
         """Return the offset or leader epoch at the end of a key."""
-        tail = key[len(self.prefix) + 1 :]
-        number: int = (_NUMBER if len(tail) == _NUMBER.size else _OFFSET).unpack(tail)[0]
+        suffix = key[len(self.prefix) + 1 :]
+        number: int = (_NUMBER if len(suffix) == _NUMBER.size else _OFFSET).unpack(suffix)[0]
         return number
 
 

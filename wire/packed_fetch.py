@@ -37,7 +37,7 @@ BYTES_MAX = 1 << 20  # of the rest of a request, which is copied
 SHORT_RUN_MAX = 32  # partitions
 TOPICS_REMEMBERED = 1_000
 _USUAL_HEAD = struct.Struct(">iiibiiB")  # limits, isolation level, session, and the number of topics plus one
-_USUAL_TAIL = b"\1\1\0"  # no forgotten topics, no rack, no tagged fields
+_USUAL_TRAILER = b"\1\1\0"  # no forgotten topics, no rack, no tagged fields
 
 PackedPartition = tuple[bytes, bytes]  # the topic, and the fields of the partition
 
@@ -63,8 +63,8 @@ class PackedTopics:
         head = self.runs[:index]
         if left:
             head.append(self._part_of(self.runs[index], 0, left))
-        tail = [self._part_of(self.runs[index], left, count), *self.runs[index + 1 :]]
-        return PackedTopics(self.version, head, head_count), PackedTopics(self.version, tail, self.partition_count - head_count)
+        rest = [self._part_of(self.runs[index], left, count), *self.runs[index + 1 :]]
+        return PackedTopics(self.version, head, head_count), PackedTopics(self.version, rest, self.partition_count - head_count)
 
     def _part_of(self, run: bytes, start: int, end: int) -> bytes:
         """Return a run with the partitions of `run` from index `start` to before `end`."""
@@ -116,7 +116,7 @@ def _usual_request(version: int, frame: Buffer, position: int, items_max: int) -
     runs = _short_runs(frame, start)
     size = sum(map(len, runs))
     partition_count = (size - len(runs) * (ID_BYTES + 2)) // (PARTITION_V12.size + 1)
-    if len(runs) != length - 1 or frame[start + size :] != _USUAL_TAIL or len(runs) + partition_count > items_max:
+    if len(runs) != length - 1 or frame[start + size :] != _USUAL_TRAILER or len(runs) + partition_count > items_max:
         return None
     topics = PackedTopics(version, runs, partition_count)
     return FetchRequest(

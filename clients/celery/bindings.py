@@ -8,7 +8,7 @@ from math import inf
 
 from quorumlog.admin import Admin, ErrorCode, NotFound, Refused
 from quorumlog.admin.appending import RecordAppender
-from quorumlog.admin.fetching import PartitionTail
+from quorumlog.admin.fetching import PartitionPoller
 from quorumlog.admin.metadata import Topic
 
 from .routing import Binding
@@ -29,7 +29,7 @@ class Bindings:
         self._admin = admin
         self._appender = appender
         self._topic = topic
-        self._tail: PartitionTail | None = None
+        self._poller: PartitionPoller | None = None
         self._written_at: dict[Binding, float] = {}  # the stored bindings, with the wall time of their last record
         self._declared: set[Binding] = set()  # by this process
         self._snapshot: frozenset[Binding] = frozenset()  # of `_written_at`, for readers without the lock
@@ -71,17 +71,17 @@ class Bindings:
                 self._written_at[binding] = time.time()
 
     def _read_changes(self) -> None:
-        if self._tail is not None:
+        if self._poller is not None:
             with suppress(NotFound):  # the topic was deleted
-                self._apply_records(self._tail)
+                self._apply_records(self._poller)
                 return
         topic = self._admin.topics.find(self._topic) or self._create_topic()
         self._written_at.clear()
-        self._tail = PartitionTail(self._admin, topic, from_start=True)
-        self._apply_records(self._tail)
+        self._poller = PartitionPoller(self._admin, topic, from_start=True)
+        self._apply_records(self._poller)
 
-    def _apply_records(self, tail: PartitionTail) -> None:
-        for record in tail.read_to_end():
+    def _apply_records(self, poller: PartitionPoller) -> None:
+        for record in poller.read_to_end():
             with suppress(TypeError, ValueError):  # another program has written the record
                 binding = Binding(*json.loads(record.key or b""))
                 if record.value is None:

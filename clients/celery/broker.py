@@ -8,7 +8,7 @@ from quorumlog.admin import Admin, NotFound
 from quorumlog.admin.appending import RecordAppender
 from quorumlog.admin.background import BackgroundCalls
 from quorumlog.admin.batching import BatchingSender
-from quorumlog.admin.fetching import PartitionTail
+from quorumlog.admin.fetching import PartitionPoller
 
 from .bindings import AGE_MAX_S, Bindings
 from .claims import Claims
@@ -30,7 +30,7 @@ class Broker:
         self.topics = Topics(self.admin, address)
         self.bindings = Bindings(self.admin, appender, address.topic_of("kombu.bindings"))
         self.claims = Claims(self.admin, address.topic_of("kombu.claims"))
-        self.mailboxes = Mailboxes(self._open_tail)
+        self.mailboxes = Mailboxes(self._open_poller)
         self.exchange_types: dict[str, str] = {}
 
     def ensure(self, destination: Destination, timeout_s: float) -> str:
@@ -38,8 +38,8 @@ class Broker:
         subject = f"{'queue' if destination.is_queue else 'exchange'} {destination.name!r}"
         return self.calls.call(destination, partial(self.topics.ensure, destination), timeout_s=timeout_s, subject=subject)
 
-    def _open_tail(self, exchange: str) -> PartitionTail:
-        return PartitionTail(self.admin, self.topics.ensure(Destination(exchange, is_queue=False)), from_start=False)
+    def _open_poller(self, exchange: str) -> PartitionPoller:
+        return PartitionPoller(self.admin, self.topics.ensure(Destination(exchange, is_queue=False)), from_start=False)
 
     def existing_queue(self, queue: str) -> str:
         """Return the name of a task queue in the cluster. Raises NotFound."""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorumlog.admin import AdminError
-from quorumlog.admin.fetching import PartitionTail
+from quorumlog.admin.fetching import PartitionPoller
 from quorumlog.admin.sharing.locked import Record
 
 from .envelope import Envelope, envelope_of
@@ -32,11 +32,11 @@ class Mailbox:
 class Mailboxes:
     """The mailboxes of one process. A reply queue is often declared on one connection, and read on another.
 
-    `open_tail` returns a reader at the end of an exchange's topic.
+    `open_poller` returns a reader at the end of an exchange's topic.
     """
 
-    def __init__(self, open_tail: Callable[[str], PartitionTail]) -> None:
-        self._open_tail = open_tail
+    def __init__(self, open_poller: Callable[[str], PartitionPoller]) -> None:
+        self._open_poller = open_poller
         self._mailboxes: dict[str, Mailbox] = {}  # by queue; the last one was declared last
         self._followed_exchanges: set[str] = set()
         self._lock = threading.Lock()
@@ -48,9 +48,9 @@ class Mailboxes:
         """Create the mailbox if it is new. It gets all matching messages that are sent from now on. Raises AdminError."""
         with self._lock:
             if binding.exchange not in self._followed_exchanges:
-                tail = self._open_tail(binding.exchange)
+                poller = self._open_poller(binding.exchange)
                 self._followed_exchanges.add(binding.exchange)
-                threading.Thread(target=self._follow, args=(binding.exchange, tail), name="mailboxes", daemon=True).start()
+                threading.Thread(target=self._follow, args=(binding.exchange, poller), name="mailboxes", daemon=True).start()
             mailbox = self._mailboxes.pop(binding.queue, None) or Mailbox()
             mailbox.bindings.add(binding)
             self._mailboxes[binding.queue] = mailbox
@@ -66,13 +66,13 @@ class Mailboxes:
         with self._lock:
             self._mailboxes.pop(queue, None)
 
-    def _follow(self, exchange: str, tail: PartitionTail) -> None:
+    def _follow(self, exchange: str, poller: PartitionPoller) -> None:
         """Pass the messages of an exchange to its mailboxes, as long as it has any."""
         is_failing = False
         while True:
             records = []
             try:
-                records = tail.read(WAIT_S)
+                records = poller.read(WAIT_S)
                 is_failing = False
             except AdminError as error:
                 if not is_failing:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from quorumlog.admin import Admin, ErrorCode, InvalidInput, Refused
 from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import if_permitted
-from quorumlog.admin.fetching import PartitionTail
+from quorumlog.admin.fetching import PartitionPoller
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.queue_creation import is_queue
 from quorumlog.admin.sharing.locked import Record
@@ -164,5 +164,5 @@ class Topics:
             watermarks = self._admin.topics.watermarks(topic.places())
             numbers = [place.partition for place, (start, end) in watermarks.items() if start < end]
         for number in numbers:
-            tail = PartitionTail(self._admin, topic, from_start=True, partition=number)
-            yield from islice(tail.read_to_end(), RECORDS_EXAMINED_MAX)
+            poller = PartitionPoller(self._admin, topic, from_start=True, partition=number)
+            yield from islice(poller.read_to_end(), RECORDS_EXAMINED_MAX)

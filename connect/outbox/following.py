@@ -1,4 +1,4 @@
-"""Finds new rows by following PostgreSQL's log, with logical replication. `tail.py` decides.
+"""Finds new rows by following PostgreSQL's log, with logical replication. `waiting_rows.py` decides.
 
 The replication slot is temporary. It ends with its connection, so a relay that does not run keeps no log on the database's disk.
 """
@@ -15,7 +15,7 @@ from quorumlog.connect import errors
 from quorumlog.connect.outbox.database import CONNECT_S, STATEMENT_S, OutboxDatabase
 from quorumlog.connect.outbox.polling import PolledRows
 from quorumlog.connect.outbox.relay import ReadRows, Rows
-from quorumlog.connect.outbox.tail import WAITING_MAX, OutboxTail
+from quorumlog.connect.outbox.waiting_rows import WAITING_MAX, WaitingRows
 from quorumlog.connect.stopping import Stop
 from quorumlog.connect.wal import pgoutput
 from quorumlog.connect.wal.replication import ReplicationStream
@@ -42,23 +42,23 @@ class ReplicatedRows(PolledRows):
         self._early_reads = 0  # in a row
 
     def read(self, step: ReadRows) -> Rows:
-        tail = self._current_tail()
-        step = tail.narrowed(step) if tail else step
+        waiting = self._waiting_rows()
+        step = waiting.narrowed(step) if waiting else step
         self._polls = step.among is None
         rows = () if step.among == () else self.database.read(step)
-        if tail:
-            tail.on_rows(step, [row.seq for row in rows])
+        if waiting:
+            waiting.on_rows(step, [row.seq for row in rows])
         return Rows(rows, are_first=self._polls)
 
     def remove(self, seqs: Sequence[int]) -> None:
         super().remove(seqs)
         if self._inserts:
-            self._inserts.tail.on_removed(seqs)
+            self._inserts.waiting.on_removed(seqs)
 
     def wait_for_rows(self, seconds: float, stop: Stop) -> None:
         if self._inserts is None or self._polls:
             stop.wait(seconds)
-        elif self._inserts.tail.is_empty:
+        elif self._inserts.waiting.is_empty:
             self._early_reads = 0
             self._receive(seconds)
         else:
@@ -71,21 +71,21 @@ class ReplicatedRows(PolledRows):
         self._inserts = None
         self.problem = ""
 
-    def _current_tail(self) -> OutboxTail | None:
+    def _waiting_rows(self) -> WaitingRows | None:
         """Bring the list of waiting rows up to date and return it, or None if the relay must poll."""
         self._receive(0.0)
         if self._inserts is None:
             return None
-        tail = self._inserts.tail
+        waiting = self._inserts.waiting
         now = time.monotonic()
-        if tail.needs_running:
-            tail.on_running(self.database.running_transactions())
-        if tail.needs_listing(now):
-            tail.on_listing(self.database.numbers(WAITING_MAX), now)
-        if tail.is_full:
+        if waiting.needs_running:
+            waiting.on_running(self.database.running_transactions())
+        if waiting.needs_listing(now):
+            waiting.on_listing(self.database.numbers(WAITING_MAX), now)
+        if waiting.is_full:
             self._poll_for_a_while()
             return None
-        return tail
+        return waiting
 
     def _receive(self, timeout_s: float) -> None:
         """Open the stream if that is due, and process its messages. Falls back to polling if the stream fails."""
@@ -105,7 +105,7 @@ class ReplicatedRows(PolledRows):
 
 
 class _Inserts:
-    """A replication stream on a temporary slot, which records the inserted rows in an `OutboxTail`."""
+    """A replication stream on a temporary slot, which records the inserted rows in `WaitingRows`."""
 
     def __init__(self, database: OutboxDatabase, publication: str) -> None:
         slot = f"quorumlog_outbox_{uuid.uuid4().hex}"
@@ -113,7 +113,7 @@ class _Inserts:
         setup = f"SET LOCAL statement_timeout = {SLOT_TIMEOUT_MS}; {create}"
         self._stream = ReplicationStream(_libpq_url(database), slot, publication, 0, setup=setup)
         try:
-            self.tail = OutboxTail(database.running_transactions())
+            self.waiting = WaitingRows(database.running_transactions())
         except BaseException:
             self.close()
             raise
@@ -128,7 +128,7 @@ class _Inserts:
 
         Waits only for the first message.
         """
-        while not self.tail.is_full and (message := self._stream.read(timeout_s)):
+        while not self.waiting.is_full and (message := self._stream.read(timeout_s)):
             timeout_s = 0.0
             match pgoutput.parse(message[1]):
                 case pgoutput.Begin(xid=xid):
@@ -136,7 +136,7 @@ class _Inserts:
                 case pgoutput.RelationMessage(columns=columns):
                     self._seq_column = [column.name for column in columns].index("seq")
                 case pgoutput.ChangeMessage(new=[*row]):
-                    self.tail.on_insert(int(str(row[self._seq_column])), transaction=self._transaction)
+                    self.waiting.on_insert(int(str(row[self._seq_column])), transaction=self._transaction)
                 case pgoutput.CommitMessage(end_lsn):
                     self._received_lsn = end_lsn
         if time.monotonic() >= self._confirm_at:  # also what is not published: the table has it

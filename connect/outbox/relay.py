@@ -94,7 +94,7 @@ class ReadRows:
     excluded: tuple[BlockedEvents, ...] = ()
     only: BlockedEvents | None = None
     after: int = 0
-    among: tuple[int, ...] | None = None  # only rows with these numbers (`tail.py`)
+    among: tuple[int, ...] | None = None  # only rows with these numbers (`waiting_rows.py`)
 
 
 @dataclass(frozen=True, slots=True)

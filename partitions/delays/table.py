@@ -64,15 +64,15 @@ class KeyRange:
         self._lowest = prefix  # no key is below it
         self._is_exact = False  # it is the first key, or the end
 
-    def put(self, batch: WriteBatch, tail: bytes, value: bytes = b"") -> None:
-        """Add to `batch` the insertion of a key. `tail` is the key without the queue's prefix."""
-        key = self._prefix + tail
+    def put(self, batch: WriteBatch, suffix: bytes, value: bytes = b"") -> None:
+        """Add to `batch` the insertion of a key. `suffix` is the key without the queue's prefix."""
+        key = self._prefix + suffix
         batch.put(key, value)
         self._lowest = min(self._lowest, key)
 
-    def delete(self, batch: WriteBatch, tail: bytes) -> None:
-        """Add to `batch` the deletion of a key. `tail` is the key without the queue's prefix."""
-        batch.delete(self._prefix + tail)
+    def delete(self, batch: WriteBatch, suffix: bytes) -> None:
+        """Add to `batch` the deletion of a key. `suffix` is the key without the queue's prefix."""
+        batch.delete(self._prefix + suffix)
         self._is_exact = False
 
     def first(self) -> int | None:
@@ -124,12 +124,12 @@ class WaitingTable:
         A transaction is undecided here until its SETTLED entry is applied. The iteration begins after `after`, which is a due
         time and the offset at which a record was produced.
         """
-        for tail, _ in self._by_time.scan(_TWO.pack(after[0], after[1] + 1), _ONE.pack(until_ms + 1)):
-            yield self._item(_TWO.unpack(tail)[1])
+        for suffix, _ in self._by_time.scan(_TWO.pack(after[0], after[1] + 1), _ONE.pack(until_ms + 1)):
+            yield self._item(_TWO.unpack(suffix)[1])
 
     def by_location(self, end: Offset) -> Iterator[Item]:
         """Iterate over the waiting records whose log entries are below the offset `end`, in the order of the log."""
-        return (self._item(_TWO.unpack(tail)[1]) for tail, _ in self._by_location.scan(end=_ONE.pack(end)))
+        return (self._item(_TWO.unpack(suffix)[1]) for suffix, _ in self._by_location.scan(end=_ONE.pack(end)))
 
     def by_id(self, name: bytes, after: Offset = -1) -> Iterator[Item]:
         """Iterate over the waiting records with the id `name` that were produced at an offset above `after`.
@@ -144,8 +144,8 @@ class WaitingTable:
         The transaction may have ended already. The entry is listed until a SETTLED entry with that outcome is applied.
         """
         if self._held.first() is not None:
-            for tail, value in self._held.scan(_ONE.pack(start)):
-                yield _ONE.unpack(tail)[0], _ONE.unpack(value)[0]
+            for suffix, value in self._held.scan(_ONE.pack(start)):
+                yield _ONE.unpack(suffix)[0], _ONE.unpack(value)[0]
 
     def count_at(self, location: Offset) -> int:
         """Return the number of waiting records in the log entry at the offset `location`."""
@@ -339,7 +339,7 @@ class WaitingTable:
 
     def _origins_at(self, location: Offset) -> list[Offset]:
         """Return the offsets at which the waiting records in the log entry at the offset `location` were produced."""
-        return [_TWO.unpack(tail)[1] for tail, _ in self._by_location.scan(_ONE.pack(location), _ONE.pack(location + 1))]
+        return [_TWO.unpack(suffix)[1] for suffix, _ in self._by_location.scan(_ONE.pack(location), _ONE.pack(location + 1))]
 
     def _named(self, record_id: bytes) -> bytes:
         """Return the prefix of the index keys of the records with this id."""

@@ -1,7 +1,7 @@
 """Decides which small objects of a partition are merged, and merges them. No I/O.
 
 A *segment* is the manifest's entry for one object. Small neighbours form a *group* as long as one object could hold them. Only
-the last group can still grow, so the others are merged whole. Of the last group, a tail is merged if it has `count_min` or more
+the last group can still grow, so the others are merged whole. Of the last group, a suffix is merged if it has `count_min` or more
 objects and is at least twice as large as its first one. A merged object is thus copied again only if that doubles its size, or if
 its group is complete.
 
@@ -86,7 +86,7 @@ def next_merge(grouped: Sequence[Sequence[RemoteSegment]], *, count_min: int) ->
     """Return the segments to merge next, or an empty sequence.
 
     The first group with several members is merged whole, unless it is the last group, which can still grow. Of that one, the
-    longest tail is merged that has at least `count_min` objects, and at least twice the size of its first object.
+    longest suffix is merged that has at least `count_min` objects, and at least twice the size of its first object.
     """
     if complete := next((group for group in grouped[:-1] if len(group) > 1), None):
         return complete

@@ -12,11 +12,11 @@ import psycopg
 import pytest
 
 from quorumlog.connect import outbox
-from quorumlog.connect.outbox import floor, following, tail
+from quorumlog.connect.outbox import floor, following, waiting_rows
 from quorumlog.connect.outbox.database import DatabaseError, OutboxDatabase
 from quorumlog.connect.outbox.following import ReplicatedRows
 from quorumlog.connect.outbox.relay import Heartbeat, Lease, Paused, Published, ReadRows, Relay, Row, Rows
-from quorumlog.connect.outbox.tail import OutboxTail
+from quorumlog.connect.outbox.waiting_rows import WaitingRows
 from tests.connect.outbox_world import OutboxSimulation, Process
 from tests.support.databases import PostgresServer
 
@@ -29,7 +29,7 @@ Connection = psycopg.Connection[Any]
 def no_second_chances(monkeypatch: pytest.MonkeyPatch) -> None:
     """A patch that disables the relay's periodic full table reads, which would hide missed rows."""
     monkeypatch.setattr(floor, "WHOLE_READ_S", math.inf)
-    monkeypatch.setattr(tail, "LIST_S", math.inf)
+    monkeypatch.setattr(waiting_rows, "LIST_S", math.inf)
 
 
 class ReplicatingOutboxSimulation(OutboxSimulation):
@@ -39,7 +39,7 @@ class ReplicatingOutboxSimulation(OutboxSimulation):
         super().__init__(seed, relays=1 + seed % 3)
         self.wal: list[tuple[int, int]] = []  # rows, with their transactions
         self.unseen: dict[int, Sequence[int]] = {}
-        self.streams: dict[str, tuple[OutboxTail, int]] = {}
+        self.streams: dict[str, tuple[WaitingRows, int]] = {}
 
     def commit(self, transaction: Sequence[int]) -> None:
         if transaction:
@@ -60,7 +60,7 @@ class ReplicatingOutboxSimulation(OutboxSimulation):
         return not self.table and not self.unseen
 
     def rows_for(self, process: Process, step: ReadRows) -> Rows:
-        known, start = self.streams.get(process.name) or (self.new_tail(), len(self.wal))
+        known, start = self.streams.get(process.name) or (self.new_waiting_rows(), len(self.wal))
         end = self.rng.randint(start, len(self.wal))
         self.streams[process.name] = known, end
         for seq, transaction in self.wal[start:end]:
@@ -74,20 +74,20 @@ class ReplicatingOutboxSimulation(OutboxSimulation):
         known.on_rows(step, [row.seq for row in rows])
         return Rows(rows, are_first=step.among is None)
 
-    def new_tail(self) -> OutboxTail:
-        return OutboxTail(frozenset(self.unseen))
+    def new_waiting_rows(self) -> WaitingRows:
+        return WaitingRows(frozenset(self.unseen))
 
-    def running(self, _known: OutboxTail) -> frozenset[int]:
+    def running(self, _known: WaitingRows) -> frozenset[int]:
         return frozenset(self.unseen)
 
 
 class ListsAtOnce(ReplicatingOutboxSimulation):
-    def new_tail(self) -> OutboxTail:
-        return OutboxTail(frozenset())
+    def new_waiting_rows(self) -> WaitingRows:
+        return WaitingRows(frozenset())
 
 
 class ForgetsWhatItCannotSee(ReplicatingOutboxSimulation):
-    def running(self, known: OutboxTail) -> frozenset[int]:
+    def running(self, known: WaitingRows) -> frozenset[int]:
         return frozenset() if known.is_complete else super().running(known)
 
 
@@ -194,7 +194,7 @@ def test_a_long_transaction_delays_only_the_slot(
 @pytest.mark.extended
 def test_a_backlog_ends_the_slot(source: ReplicatedRows, connection: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
     """A relay with too many waiting rows drops its replication slot, so that neither its memory nor the WAL grows."""
-    monkeypatch.setattr(tail, "WAITING_MAX", 3)
+    monkeypatch.setattr(waiting_rows, "WAITING_MAX", 3)
     read_until(source, lambda found: not found.are_first)
     add(connection, source, b"1", b"2", b"3", b"4")
     read_until(source, lambda _: not connection.execute(f"SELECT 1 {SLOTS}").fetchall())

@@ -25,8 +25,9 @@ from quorumlog.wire.values import Value
 
 READ_WHOLE = 32
 READ_FIRST = 8
-TAIL_BYTES, TAIL_RECORDS = 2048, 3  # the last record is searched in so many bytes, or what so many records take on average
-TAIL_TRIES = 20
+SEARCHED_BYTES = 2048  # the last record is searched in so many bytes at the end of a batch,
+SEARCHED_RECORDS = 3  # or in what so many records take on average
+CANDIDATES_MAX = 20
 COPIED_BYTES_MAX = 4096  # bytes are indexed faster than a view
 RECORDS_MAX = 500_000  # read in one batch: that blocks the event loop for half a second
 UINT32_MAX = 2**32 - 1
@@ -163,26 +164,26 @@ def _skip_headers(data: Buffer, position: int, end: int) -> int:
 def _last_record(data: Buffer, start: int, record_count: int) -> RecordsSummary | None:
     """Search backwards for a record with the last offset delta that ends where the data ends, and summarize it.
 
-    Return None if there is none, or if it is not found within TAIL_TRIES candidates.
+    Return None if there is none, or if it is not found within CANDIDATES_MAX candidates.
     """
-    tail = bytes(data[max(start, len(data) - max(TAIL_BYTES, TAIL_RECORDS * len(data) // record_count)) :])
+    searched = bytes(data[max(start, len(data) - max(SEARCHED_BYTES, SEARCHED_RECORDS * len(data) // record_count)) :])
     delta = record_count - 1
     encoded_delta = unsigned_varint(delta + delta)
-    delta_position = len(tail)
-    for _ in range(TAIL_TRIES):
-        delta_position = tail.rfind(encoded_delta, 0, delta_position + len(encoded_delta) - 1)
+    delta_position = len(searched)
+    for _ in range(CANDIDATES_MAX):
+        delta_position = searched.rfind(encoded_delta, 0, delta_position + len(encoded_delta) - 1)
         attributes_position = delta_position - 2
-        while attributes_position > 0 and tail[attributes_position] > 0x7F:  # the timestamp's other bytes
+        while attributes_position > 0 and searched[attributes_position] > 0x7F:  # the timestamp's other bytes
             attributes_position -= 1
         if attributes_position < 1:
             return None
-        length = unsigned_varint(2 * (len(tail) - attributes_position))
-        if tail.endswith(length, 0, attributes_position):
+        length = unsigned_varint(2 * (len(searched) - attributes_position))
+        if searched.endswith(length, 0, attributes_position):
             try:
-                last = _read(tail, attributes_position - len(length), delta, 1)
+                last = _read(searched, attributes_position - len(length), delta, 1)
             except BatchError:
                 continue
-            if last.end == len(tail) and last.is_numbered:
+            if last.end == len(searched) and last.is_numbered:
                 return last
     return None
 

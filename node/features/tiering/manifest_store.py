@@ -174,7 +174,7 @@ class ManifestStore:
                 list(page_entries.after(old.start_offset))
                 for page_entries in await map_concurrently(self.read_page, old.pages[first : last + 1])
             ]
-            parts += [list(old.segments)] * (includes_tail := last == len(old.pages))
+            parts += [list(old.segments)] * (includes_unpaged := last == len(old.pages))
             if (
                 old_segments[0] not in parts[0] and len(parts[0]) >= self._shared.config.remote_page_objects
             ):  # a short page is filled up
@@ -184,12 +184,12 @@ class ManifestStore:
                 (index := entries.index(old_segments[0])) : index + len(old_segments)
             ] != list(old_segments):
                 raise ManifestChanged
-            others_size = old.size - size_of(entries) - (0 if includes_tail else size_of(old.segments))
+            others_size = old.size - size_of(entries) - (0 if includes_unpaged else size_of(old.segments))
             entries[index : index + len(old_segments)] = [
                 await self.put_again(packed) if packed.data else packed.segment for packed in objects
             ]
             new = replace(old, pages=old.pages[:first], segments=tuple(entries), paged_size=others_size)
-            if not includes_tail:
+            if not includes_unpaged:
                 new = await self.move_entries_to_pages(new, count_min=1)
                 new = replace(new, pages=new.pages + old.pages[last + 1 :], segments=old.segments)
             obsolete_names = [page.name for page in old.pages[first : last + 1]] + [

@@ -24,8 +24,8 @@ from .manifest_store import ManifestChanged, ManifestStore
 from .scrub import ObjectScrub
 
 READ_AT_ONCE = 32
-# A step reads until it has this many entries beyond `remote_merge_objects`. A group of that length has a tail to merge: otherwise
-# the size of its tail would halve with each of these entries.
+# A step reads until it has this many entries beyond `remote_merge_objects`. A group of that length has a suffix to merge:
+# otherwise the size of its suffix would halve with each of these entries.
 EXTRA_ENTRIES = 32
 
 

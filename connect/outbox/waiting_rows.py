@@ -1,4 +1,4 @@
-"""Which rows wait in the table, according to PostgreSQL's log: plain decisions. `following.py` accesses the database.
+"""Tracks the rows that wait in the outbox table, according to PostgreSQL's log. No I/O: `following.py` accesses the database.
 
 The log names each inserted row when its transaction commits. The relay reads exactly these rows, by their primary key. The table
 remains the only state, so a stream can be given up at any time, and the relay then polls.
@@ -22,7 +22,7 @@ WAITING_MAX = 100_000  # rows. With such a backlog, polling never waits either.
 LIST_S = 30.0  # between listings: somebody may have taken the table out of its publication
 
 
-class OutboxTail:
+class WaitingRows:
     """The outbox rows that await publishing, in commit order, as one replication stream reports them.
 
     Transactions are named by their ids; `now` is in seconds.
