@@ -23,10 +23,10 @@ from .errors import FAILURES_SHOWN, AdminError, Unavailable
 from .settings.servers import LOOPBACK
 
 BROKERS = OutgoingRequest(ApiKey.METADATA, {"topics": []}, range(1, 100))
-PROBE_S = 3.0  # for one round of probes
-RESPONSE_S = 10.0  # a response that misses its round counts in the next one
+PROBE_S = 3.0  # for the probes of one attempt
+RESPONSE_S = 10.0  # a response that misses its attempt counts in the next one
 GRACE_S = 4.0  # in which an address may begin to work, as the name of a new pod does
-FIRST_ROUND_S, SECOND_ROUND_S = 1.0, 5.5  # after the first contact; most commands end before the first round
+FIRST_ATTEMPT_S, SECOND_ATTEMPT_S = 1.0, 5.5  # after the first contact; most commands end before the first attempt
 BROKER_RESOURCE = 4  # in DescribeConfigs
 REMEDY = (
     "set the node's kafka_advertised (the variable QUORUMLOG_KAFKA_ADVERTISED; advertised.listeners in Kafka) "
@@ -90,12 +90,12 @@ class AddressCheck:
         self._is_closed.set()
 
     def _watch(self, bootstrap: str) -> None:
-        """Warn of the nodes that are in service and unreachable in both of two rounds."""
+        """Warn of the nodes that are in service and unreachable in both of two attempts."""
         with suppress(AdminError):
-            if not self._wait_until(FIRST_ROUND_S):
+            if not self._wait_until(FIRST_ATTEMPT_S):
                 return
             suspects = {failure.node for failure in self._probe_each(self._addresses()) if failure}
-            if not suspects or not self._wait_until(SECOND_ROUND_S):
+            if not suspects or not self._wait_until(SECOND_ATTEMPT_S):
                 return
             in_service = {node: address for node, address in self._addresses().items() if node in suspects}
             failures = sorted(failure for failure in self._probe_each(in_service) if failure)

@@ -31,18 +31,18 @@ class Flushed:
 def flush(step: Step, observer: Observer, timeout_s: float) -> Flushed:
     """Make all nodes upload their committed data to the bucket, and wait until they have.
 
-    There are two rounds. The second completes the transactions that ended during the first: otherwise a restore would end before
-    their markers.
+    This takes two flushes. The second completes the transactions that ended during the first: otherwise a restore would end
+    before their markers.
     """
     deadline = time.monotonic() + timeout_s
-    _round(step, observer, deadline)
-    states = _round(step, observer, deadline)
+    _flush_once(step, observer, deadline)
+    states = _flush_once(step, observer, deadline)
     if off := sorted(name for state in states for name in state["switched_off"]):
         raise AdminError(f"the bucket lacks records of partitions with remote.log.copy.disable=true: {join_limited(off)}")
     return Flushed(sum(states[0]["topics"].values()), states[0]["other_topics"])
 
 
-def _round(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
+def _flush_once(step: Step, observer: Observer, deadline: float) -> list[FlushState]:
     """Start one flush, poll until no upload is missing, and return the final state of each node."""
     flush_id = uuid4().hex
     notice_at = time.monotonic() + NOTICE_S

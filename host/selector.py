@@ -5,7 +5,7 @@ import selectors
 from typing import TYPE_CHECKING
 
 SOCKETS_PER_CALL = 500
-ROUND_S = 0.005
+POLL_S = 0.005
 
 Events = list[tuple[selectors.SelectorKey, int]]
 
@@ -21,7 +21,7 @@ class GroupedSelector(selectors.SelectSelector):
         if events := [event for group in groups for event in _ready(group, 0)]:
             return events
         # The first group has the socket by which other threads wake an event loop.
-        return _ready(groups[0], ROUND_S if timeout is None else max(0, min(timeout, ROUND_S)))
+        return _ready(groups[0], POLL_S if timeout is None else max(0, min(timeout, POLL_S)))
 
 
 def _ready(keys: list[selectors.SelectorKey], timeout_s: float) -> Events:

@@ -39,7 +39,7 @@ def is_set_by_tenant(image: Image, topic: str, key: str) -> bool:
 def remove_inherited(draft: Draft, topic: str, keys: Iterable[str]) -> None:
     """Remove these settings from a topic whose mirror has ended, unless that would change a value.
 
-    The mirror has compared the static defaults of all nodes. Dynamic defaults and tenants may have changed since its last round.
+    The mirror has compared the static defaults of all nodes. Dynamic defaults and tenants may have changed since its last cycle.
     """
     static_defaults = dict.fromkeys(sorted(draft.image.brokers), draft.config.broker_defaults)
     own: Mapping[str, str] = draft.image.topic_configs.get(topic, {})

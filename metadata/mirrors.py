@@ -93,7 +93,7 @@ def mirror_topic(draft: Draft, request: MirrorTopic, new_uuid: Callable[[], UUID
     if name in draft.image.topics:
         _check_owned(draft.image, request)
     elif not mirror_config(draft.image.mirror_configs[request.mirror]).select_topics([name]):
-        raise _refused("it was dropped from the mirror")  # during the round that has sent this request
+        raise _refused("it was dropped from the mirror")  # during the cycle that has sent this request
     else:
         stated = tuple(ConfigEntry(key, value) for key, value in needed_settings(MIRRORS).items())
         new_topic = NewTopic(name, request.partitions, USE_DEFAULT, configs=stated)

@@ -1,8 +1,8 @@
-"""Runs a quorum beside an event loop: calls go into an inbox, a round processes all of them, and their results are delivered.
+"""Runs a quorum beside an event loop: calls go into an inbox, a cycle processes all of them, and their results are delivered.
 
-    event loop --post--> inbox --> a round: all that arrived, then one tick, one sync --deliver--> event loop
+    event loop --post--> inbox --> a cycle: all that arrived, then one tick, one sync --deliver--> event loop
 
-A subclass decides when a round runs: thread.py has a thread for it, the simulator its virtual time. While the quorum is idle,
+A subclass decides when a cycle runs: thread.py has a thread for it, the simulator its virtual time. While the quorum is idle,
 the event loop handles heartbeats and their replies itself, because waking the thread would cost more than they do.
 """
 
@@ -26,11 +26,11 @@ Call = Callable[[], None]
 
 
 class QuorumDriver(ABC):
-    """The bridge between an event loop and a Quorum: it queues calls, runs them in rounds, and delivers their results.
+    """The bridge between an event loop and a Quorum: it queues calls, runs them in cycles, and delivers their results.
 
     The driver owns the Quorum from `start` to `stop`. In between, all calls go through this class.
 
-    `deliver` is called in a round or in `on_message`, and runs its argument elsewhere, in order. `on_fatal` is called in a round,
+    `deliver` is called in a cycle or in `on_message`, and runs its argument elsewhere, in order. `on_fatal` is called in a cycle,
     once, as the last step: it must stop the process. `on_bad_frame` and all `done` callbacks run through `deliver`.
     """
 
@@ -51,14 +51,14 @@ class QuorumDriver(ABC):
         self._inbox: list[Call] = []
         self._lock = threading.Lock()
         self._in_use = threading.Lock()  # held while the quorum runs, on whichever thread
-        self._is_round_due = True  # the first one, or one for a call that wakes; always after the quorum has ended
+        self._is_cycle_due = True  # the first one, or one for a call that wakes; always after the quorum has ended
         self._stopping = False
-        self._results: list[Call] = []  # the callbacks that the current round delivers when it ends
+        self._results: list[Call] = []  # the callbacks that the current cycle delivers when it ends
         self._status = quorum.status()
 
     @abstractmethod
     def start(self) -> None:
-        """Begin to run rounds."""
+        """Begin to run cycles."""
 
     @abstractmethod
     def stop(self, timeout_s: float) -> bool:
@@ -66,14 +66,14 @@ class QuorumDriver(ABC):
 
     @abstractmethod
     def _wake(self) -> None:
-        """Schedule a round soon, because the inbox has work. Called with the lock held."""
+        """Schedule a cycle soon, because the inbox has work. Called with the lock held."""
 
     def status(self) -> QuorumStatus:
-        """Return the quorum's status as of the last round. Safe to call from any thread."""
+        """Return the quorum's status as of the last cycle. Safe to call from any thread."""
         return self._status
 
     def post(self, function: Callable[..., None], *arguments: Any, wakes: bool = True) -> bool:
-        """Queue a call of `function` for the next round. Calls run in order; without `wakes`, this one triggers no round.
+        """Queue a call of `function` for the next cycle. Calls run in order; without `wakes`, this one triggers no cycle.
 
         Returns False if the inbox is full or the driver is stopping. The function is then never called.
         """
@@ -82,7 +82,7 @@ class QuorumDriver(ABC):
                 return False
             self._inbox.append(partial(function, *arguments))
             if wakes:
-                self._is_round_due = True
+                self._is_cycle_due = True
                 self._wake()
         return True
 
@@ -90,7 +90,7 @@ class QuorumDriver(ABC):
         """Handle or queue a frame from a peer. If the inbox is full, drop the frame and return False; Raft resends it."""
         if len(frame) <= ROUTINE_BYTES_MAX and self._in_use.acquire(blocking=False):
             try:
-                if not self._is_round_due and not self._stopping and self._receive_if_routine(sender, frame):
+                if not self._is_cycle_due and not self._stopping and self._receive_if_routine(sender, frame):
                     return True
             finally:
                 self._in_use.release()
@@ -110,7 +110,7 @@ class QuorumDriver(ABC):
     def read_barrier(self, done: ReadDone, *, is_urgent: bool = True) -> None:
         """Queue a call of `Quorum.read_barrier`. `done` runs through `deliver`, with False if the call cannot be queued.
 
-        A barrier that is not urgent triggers no round.
+        A barrier that is not urgent triggers no cycle.
         """
         if not self.post(partial(self._quorum.read_barrier, partial(self._answer, done), is_urgent=is_urgent), wakes=is_urgent):
             self._deliver(partial(done, False))
@@ -124,7 +124,7 @@ class QuorumDriver(ABC):
         return self.post(lambda: self._quorum.transfer_leadership(successor))
 
     def _receive_if_routine(self, sender: NodeId, frame: bytes) -> bool:
-        """Handle a heartbeat or its reply without a round, and return whether the frame was one. An error is left to a round."""
+        """Handle a heartbeat or its reply without a cycle, and return whether the frame was one. An error is left to a cycle."""
         try:
             if not self._quorum.on_routine_message(sender, frame):
                 return False
@@ -138,43 +138,43 @@ class QuorumDriver(ABC):
             self.post(lambda: None)
         return True
 
-    # The methods below run inside a round.
+    # The methods below run inside a cycle.
 
-    def _round(self) -> bool:
+    def _cycle(self) -> bool:
         """Run the queued calls, tick once, and deliver the results.
 
-        Returns True if no more rounds may run: the driver has stopped, or the quorum has failed and `on_fatal` was called.
+        Returns True if no more cycles may run: the driver has stopped, or the quorum has failed and `on_fatal` was called.
         """
         try:
             with self._in_use:
-                is_last_round = self._run_calls_and_tick()
+                is_last_cycle = self._run_calls_and_tick()
         except BaseException as error:
             # After any error, the state of the interrupted quorum is unknown. Only its owner can end the process.
             log.critical("the raft quorum ends: %r", error)
             self._on_fatal(_fatal(error))
             return True
-        return is_last_round
+        return is_last_cycle
 
     def _run_calls_and_tick(self) -> bool:
         try:
-            calls, is_last_round = self._take_calls()
+            calls, is_last_cycle = self._take_calls()
             for call in calls:
                 call()
             self._quorum.tick()
             self._status = self._quorum.status()
-            if is_last_round:
+            if is_last_cycle:
                 self._quorum.close()
             self._hand_over_results()
         except BaseException:
-            self._is_round_due = True
+            self._is_cycle_due = True
             raise
-        return is_last_round
+        return is_last_cycle
 
     def _take_calls(self) -> tuple[list[Call], bool]:
         """Empty the inbox. Return its calls, and whether the driver is stopping."""
         with self._lock:
             calls, self._inbox = self._inbox, []
-            self._is_round_due = False
+            self._is_cycle_due = False
             return calls, self._stopping
 
     def _receive(self, sender: NodeId, frame: bytes) -> None:
@@ -185,7 +185,7 @@ class QuorumDriver(ABC):
             self._results.append(partial(self._on_bad_frame, sender, error))
 
     def _answer(self, done: Callable[..., None], *result: object) -> None:
-        """Defer the call `done(*result)` until the results of this round are delivered."""
+        """Defer the call `done(*result)` until the results of this cycle are delivered."""
         self._results.append(partial(done, *result))
 
     def _hand_over_results(self) -> None:

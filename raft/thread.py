@@ -36,7 +36,7 @@ class QuorumThread(QuorumDriver):
 
     def _run(self) -> None:
         self._wait()
-        while not self._round():
+        while not self._cycle():
             self._wait()
 
     def _wait(self) -> None:

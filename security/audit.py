@@ -3,8 +3,8 @@
     {"time": "2026-01-31T12:00:00.123+00:00", "node": 1, "event": "denied", "principal": "User:alice", "host": "10.0.0.5",
      "operation": "WRITE", "resource": "TOPIC:orders"}
 
-A round lasts `ROUND_S`. A denial that repeats within a round is only counted, and one more line reports the count. Each kind of
-event has its own limit per round, so that a client that fails all the time cannot displace the changes of an administrator.
+A window lasts `WINDOW_S`. A denial that repeats within a window is only counted, and one more line reports the count. Each kind
+of event has its own limit per window, so that a client that fails all the time cannot displace the changes of an administrator.
 """
 
 import json
@@ -20,8 +20,8 @@ from quorumlog.wire.errors import ErrorCode
 from quorumlog.wire.log_levels import LEVELS
 from quorumlog.wire.message import Struct
 
-ROUND_S = 10.0
-ROUND_BYTES_MAX = 1 << 20  # for each kind of event in one round: 1 to 5 thousand lines
+WINDOW_S = 10.0
+WINDOW_BYTES_MAX = 1 << 20  # for each kind of event in one window: 1 to 5 thousand lines
 TEXT_MAX = 256  # characters of one name or value
 VALUES_MAX = 200  # in one line
 HELD_BYTES_MAX = 16 << 20  # limits the buffer if `AuditTrail.take` is not called
@@ -40,18 +40,18 @@ class AuditTrail:
     node_id: int
     _lines: list[bytes] = field(default_factory=list)
     _buffered_bytes: int = 0
-    _round_ends: float = 0.0
-    _bytes: Counter[str] = field(default_factory=Counter)  # bytes logged in this round, by kind of event
-    _left_out: Counter[str] = field(default_factory=Counter)  # events that a limit dropped in this round, by kind
-    _repeated: dict[tuple[Any, ...], int] = field(default_factory=dict)  # repetitions in this round, by (event, *fields)
+    _window_ends: float = 0.0
+    _bytes: Counter[str] = field(default_factory=Counter)  # bytes logged in this window, by kind of event
+    _left_out: Counter[str] = field(default_factory=Counter)  # events that a limit dropped in this window, by kind
+    _repeated: dict[tuple[Any, ...], int] = field(default_factory=dict)  # repetitions in this window, by (event, *fields)
 
     def add(self, event: str, fields: Fields, *, now: float, wall_ms: int, is_repeatable: bool = False, kind: str = "") -> None:
         """Buffer one line for an event, unless a size limit is reached.
 
-        If `is_repeatable`, an equal event in the same round is only counted, and the values of `fields` must be hashable. `kind`
+        If `is_repeatable`, an equal event in the same window is only counted, and the values of `fields` must be hashable. `kind`
         names the limit that applies; the default is the event's own.
         """
-        self._end_round(now, wall_ms)
+        self._end_window(now, wall_ms)
         key = (event, *fields.items()) if is_repeatable else None
         if key is not None and key in self._repeated:
             self._repeated[key] += 1
@@ -60,7 +60,7 @@ class AuditTrail:
 
     def take(self, now: float, wall_ms: int) -> bytes:
         """Remove and return the lines buffered since the last call. The caller must write them."""
-        self._end_round(now, wall_ms)
+        self._end_window(now, wall_ms)
         lines = self._lines
         self._lines = []
         self._buffered_bytes = 0
@@ -69,7 +69,7 @@ class AuditTrail:
     def _write(self, event: str, fields: Fields, wall_ms: int, kind: str = "") -> bool:
         """Append a JSON line to the buffer. If a size limit is reached, count the event as dropped and return False."""
         kind = kind or event
-        if self._bytes[kind] >= ROUND_BYTES_MAX or self._buffered_bytes >= HELD_BYTES_MAX:
+        if self._bytes[kind] >= WINDOW_BYTES_MAX or self._buffered_bytes >= HELD_BYTES_MAX:
             self._left_out[kind] += 1
             return False
         time = datetime.fromtimestamp(wall_ms / 1000, UTC).isoformat(timespec="milliseconds")
@@ -79,16 +79,16 @@ class AuditTrail:
         self._lines.append(line)
         return True
 
-    def _end_round(self, now: float, wall_ms: int) -> None:
-        """Start a new round if the current one is over, and log the counts of its dropped and repeated events."""
-        if now < self._round_ends:
+    def _end_window(self, now: float, wall_ms: int) -> None:
+        """Start a new window if the current one is over, and log the counts of its dropped and repeated events."""
+        if now < self._window_ends:
             return
         repeated = self._repeated
         left_out = self._left_out
         self._repeated = {}
         self._left_out = Counter()
         self._bytes = Counter()
-        self._round_ends = now + ROUND_S
+        self._window_ends = now + WINDOW_S
         for event, count in left_out.items():
             self._write("left out", {"of": event, "count": count}, wall_ms)
         for (event, *fields), count in repeated.items():

@@ -195,12 +195,12 @@ class WayBack:
         reading = TopicReading(self._admin, name, plan.wanted, self._observer.notify)
         record_ends: dict[int, int] = {}
         with self._observer.progress(name, plan.offsets) as advance:
-            for blocks in _rounds(reading.blocks()):
+            for blocks in _cycles(reading.blocks()):
                 check_stop()
                 self._require_no_deletions(plan, reading)
                 if limit_ms is not None and any(is_too_old(block.times_ms[0], limit_ms) for block in blocks):
                     raise AdminError(f"at the target, {why_too_old(name, limit_ms)}; then repeat the command")
-                self._send_round(plan, blocks, size_max)
+                self._send_cycle(plan, blocks, size_max)
                 record_ends |= {block.partition: block.offsets[-1] + 1 for block in blocks}
                 self._copied[name] += sum(map(len, blocks))
                 advance(sum(map(len, blocks)))
@@ -221,7 +221,7 @@ class WayBack:
             if plan.tombstones_ms is not None and plan.partitions[partition.partition].head.end:
                 raise missed_deletions(partition)
 
-    def _send_round(self, plan: TopicPlan, blocks: Sequence[Block], size_max: int) -> None:
+    def _send_cycle(self, plan: TopicPlan, blocks: Sequence[Block], size_max: int) -> None:
         """Send one block to each of some partitions. The plan is saved first, so that a later run knows what may have arrived."""
         name = plan.source.name
         for block in blocks:
@@ -286,7 +286,7 @@ class WayBack:
             self._observer.notify(text)
 
 
-def _rounds(blocks: Iterable[Block]) -> Iterator[list[Block]]:
+def _cycles(blocks: Iterable[Block]) -> Iterator[list[Block]]:
     """Group consecutive blocks of different partitions, so that one save of the journal serves them all."""
     gathered: dict[int, Block] = {}
     count = size = 0

@@ -13,7 +13,7 @@ SEQUENCES = 1 << 31
 
 @dataclass(slots=True)
 class Head:
-    """The part of a partition's progress that changes with each round of the copy."""
+    """The part of a partition's progress that changes with each cycle of the copy."""
 
     promotion: int  # both topics have the same records below this offset
     first: int  # the offset at the target of the first copied record

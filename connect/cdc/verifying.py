@@ -23,7 +23,7 @@ from quorumlog.connect.cdc.source import CaptureSource, ListedTable
 from quorumlog.connect.cdc.writers import EventFormat
 from quorumlog.connect.wal.pgoutput import UNCHANGED, Row
 
-ROUNDS_MAX = 3  # for a table whose suspects change before they can be compared
+ATTEMPTS_MAX = 3  # for a table whose suspects change before they can be compared
 EXAMPLES_MAX = 10
 POLL_S = 0.3
 STILL_S = 60.0  # a running capture counts as stuck after this time without progress
@@ -72,7 +72,7 @@ class CaptureVerifier:
         topics_of(self._config.name, names)
         wanted = set(selected(patterns, names, f"capture {self._config.name}") if patterns else names)
         for table in (listed for listed in tables if listed.full_name in wanted):
-            for _ in range(ROUNDS_MAX):
+            for _ in range(ATTEMPTS_MAX):
                 result = self._verify(table)
                 if not result.changing or result.verdict == "different":
                     break

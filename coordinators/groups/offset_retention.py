@@ -1,6 +1,6 @@
 """Decides what time does to groups: which are idle, which offsets expire, and which groups go because nothing is left of them.
 
-Offsets expire only if `offsets.retention.minutes` is set (KIP-211). Without it, a round passes over the idle groups.
+Offsets expire only if `offsets.retention.minutes` is set (KIP-211). Without it, a sweep passes over the idle groups.
 """
 
 from collections import deque
@@ -30,7 +30,7 @@ class OffsetRetention:
     def __init__(self, context: Context, offsets: CommittedOffsets) -> None:
         self._context = context
         self._offsets = offsets
-        self._unchecked: deque[str] = deque()  # groups that the current round has not checked yet
+        self._unchecked: deque[str] = deque()  # groups that the current sweep has not checked yet
         self._reading_since: dict[str, dict[str, float]] = {}  # by group and topic; see `_unused_starts`
 
     def on_loaded(self, now: float) -> None:
@@ -40,19 +40,19 @@ class OffsetRetention:
         """Return the time of a group's last commit, or that at which its last member left if that is later.
 
         Return None for a share group, and for a group with members or pending offsets. A consumer group of KIP-848 and a streams
-        group are idle only after a round has found them empty.
+        group are idle only after a sweep has found them empty.
         """
         if not group.is_empty or self._offsets.pending.has_group(group.group_id):
             return None
         committed_ms = self._offsets.table.committed_ms(group.group_id)
         if isinstance(group, ClassicGroup) and not group.pending_joins:
-            return max(committed_ms, group.state_since_ms) or None  # without a time it has no offsets, and a round deletes it
+            return max(committed_ms, group.state_since_ms) or None  # without a time it has no offsets, and a sweep deletes it
         if isinstance(group, ConsumerGroup | StreamsGroup) and group.empty_since_ms:
             return max(committed_ms, group.empty_since_ms)
         return None
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """Run one step of a round, and schedule the next.
+        """Run one step of a sweep, and schedule the next.
 
         The steps are bounded, because many offsets that expire together would otherwise delay all requests.
         """
@@ -72,7 +72,7 @@ class OffsetRetention:
         self._context.timers.set(key, now + PUT_OFF_S)
 
     def _groups_to_check(self) -> list[str]:
-        """Return the ids of the groups that a round may change. Idle groups with offsets are among them only if those expire."""
+        """Return the ids of the groups that a sweep may change. Idle groups with offsets are among them only if those expire."""
         groups = self._context.groups
         if self._offsets.retention_ms is not None:
             return list(groups)

@@ -26,7 +26,7 @@ TOPICS = "topics"  # the key of this module's timer
 LOGGED_MAX = 250  # a step ends after this many records: all shards of a node take their first step together
 CHECKED_MAX = 1_000  # it also ends after checking this many groups
 BETWEEN_STEPS_S = 0.02
-BETWEEN_ROUNDS_S = 1.0  # while open transactions keep offsets from being logged again
+BETWEEN_SWEEPS_S = 1.0  # while open transactions keep offsets from being logged again
 
 
 class OffsetTopics:
@@ -36,7 +36,7 @@ class OffsetTopics:
         self._context = context
         self._offsets = offsets
         self._table = offsets.table
-        self._unchecked: deque[str] = deque()  # groups that the current round has not checked yet
+        self._unchecked: deque[str] = deque()  # groups that the current sweep has not checked yet
 
     def on_loaded(self, now: float) -> None:
         """Begin with the work that the previous coordinator has left."""
@@ -49,7 +49,7 @@ class OffsetTopics:
             self._begin(now)
 
     def _begin(self, now: float) -> None:
-        """Delete the pending offsets of deleted topics, and take the first step of a new round.
+        """Delete the pending offsets of deleted topics, and take the first step of a new sweep.
 
         Pending offsets go at once: a later tombstone would also delete an offset of the new topic.
         """
@@ -64,7 +64,7 @@ class OffsetTopics:
         self.on_timer((TOPICS,), now, 0)
 
     def on_timer(self, key: Key, now: float, wall_ms: int) -> None:
-        """Take one step of a round through the groups, and schedule the next if work is left."""
+        """Take one step of a sweep through the groups, and schedule the next if work is left."""
         outdated = set(self._outdated(self._table.topics))
         if not outdated:
             self._unchecked.clear()
@@ -77,12 +77,12 @@ class OffsetTopics:
         if self._unchecked:
             self._context.timers.set(key, now + BETWEEN_STEPS_S)
         elif self._outdated(self._table.topics) or self._has_pending_without_id():
-            self._context.timers.set(key, now + BETWEEN_ROUNDS_S)
+            self._context.timers.set(key, now + BETWEEN_SWEEPS_S)
 
     def _renew(self, group_id: str, outdated: Collection[StoredTopic]) -> int:
         """Log a tombstone, or the offset with its topic's id, for a group's offsets in these topics. Return their number.
 
-        A partition with a pending offset is left to a later round, because either record would cancel that offset.
+        A partition with a pending offset is left to a later sweep, because either record would cancel that offset.
         """
         records = []
         for topic in self._table.topics_of(group_id):

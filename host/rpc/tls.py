@@ -10,7 +10,7 @@ from pathlib import Path
 from quorumlog.host.peer_identity import PeerCredentials, PeerRefused
 from quorumlog.host.tls_alerts import AlertingContext
 
-HANDSHAKE_ROUNDS = 4  # TLS 1.2 needs three
+HANDSHAKE_EXCHANGES = 4  # TLS 1.2 needs three
 ADVICE = {  # by OpenSSL's X509_V_ERR codes
     **dict.fromkeys((2, 7, 18, 19, 20, 21), " (ca.pem lacks its CA, or its file lacks an intermediate CA)"),
     26: " (it needs the key usages serverAuth and clientAuth)",
@@ -39,7 +39,7 @@ def handshake_fault(credentials: PeerCredentials, name: str) -> str | None:
     client = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), credentials).wrap_bio(responses, requests, server_hostname=name)
     server = _prepared(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), credentials).wrap_bio(requests, responses, server_side=True)
     try:
-        for side in (client, server) * HANDSHAKE_ROUNDS:
+        for side in (client, server) * HANDSHAKE_EXCHANGES:
             with suppress(ssl.SSLWantReadError):
                 side.do_handshake()
     except ssl.SSLCertVerificationError as error:

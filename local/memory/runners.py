@@ -10,7 +10,7 @@ from quorumlog.raft.quorum import Quorum
 
 from .real_time import unix_time
 
-ROUND_INTERVAL_S = 0.05
+CYCLE_INTERVAL_S = 0.05
 
 
 class LoopClock:
@@ -38,7 +38,7 @@ class LoopWorker:
         began = now()
         await sleep(0)
         while (left_s := began + self._delay_s() - now()) > 0:
-            await sleep(min(left_s, ROUND_INTERVAL_S))
+            await sleep(min(left_s, CYCLE_INTERVAL_S))
         return work()
 
     def close(self) -> None:
@@ -46,7 +46,7 @@ class LoopWorker:
 
 
 class LoopQuorum(QuorumDriver):
-    """Runs a round of the quorum when something arrives, and at intervals."""
+    """Runs a cycle of the quorum when something arrives, and at intervals."""
 
     def __init__(self, quorum: Quorum, **settings: Any) -> None:
         super().__init__(quorum, **settings)
@@ -58,19 +58,19 @@ class LoopQuorum(QuorumDriver):
 
     def stop(self, timeout_s: float) -> bool:
         self._stopping = True
-        self._run_round()
+        self._run_cycle()
         return True
 
     def _wake(self) -> None:
         if not self._is_woken:
             self._is_woken = True
-            self._loop.call_soon(self._run_round)
+            self._loop.call_soon(self._run_cycle)
 
     def _on_timer(self) -> None:
-        self._run_round()
+        self._run_cycle()
         if not self._is_over:
-            self._loop.call_later(ROUND_INTERVAL_S, self._on_timer)
+            self._loop.call_later(CYCLE_INTERVAL_S, self._on_timer)
 
-    def _run_round(self) -> None:
+    def _run_cycle(self) -> None:
         self._is_woken = False
-        self._is_over = self._is_over or self._round()
+        self._is_over = self._is_over or self._cycle()

@@ -212,7 +212,7 @@ class VoterAddresses:
             else:
                 await self._fetch_voters()
             for node_id in self._contacts:
-                # Each address gets a whole round. An announcement can arrive just before this line, round after round.
+                # Each address gets a whole cycle. An announcement can arrive just before this line, cycle after cycle.
                 if node_id != self._node_id and not reaches(node_id) and self._used.get(node_id) == tried.get(node_id):
                     self._use_another(node_id, is_lost=not self._has_leader)
 
@@ -307,7 +307,7 @@ class VoterAddresses:
             if error.code is not ErrorCode.request_timed_out:
                 self._refusal_count += 1
                 self.problem = f"the quorum has refused its peer_advertised, {self._own}: {error.message}"
-            self._is_known_elsewhere = self._refusal_count < REFUSALS_MAX  # the next round tries again
+            self._is_known_elsewhere = self._refusal_count < REFUSALS_MAX  # the next cycle tries again
             logger.log(
                 logging.DEBUG if self._refusal_count > 1 else logging.WARNING,
                 "the address of this voter (peer_advertised), %s, is not in the metadata log: %s",

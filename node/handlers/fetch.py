@@ -80,7 +80,7 @@ TIMER_ERROR_S = 0.0005  # uvloop rounds its timers to milliseconds
 PAUSE_MIN_S, PAUSE_MAX_S = 0.005, 0.1  # until the next read, if the client wants more than one byte
 REMOTE_WAIT_S = 0.5  # an empty response waits at least this long for the object store, as in Kafka
 MEMORY_WAIT_S = 10.0  # for a turn if the memory for responses is full; then the response has no records
-COLD_ROUNDS = 4  # most prefetches if there is already enough data: aborted transactions, index, segment, rest of a large batch
+PREFETCHES_MAX = 4  # most prefetches if there is already enough data: aborted transactions, index, segment, rest of a large batch
 READS_AT_ONCE_MAX = 500  # partitions that an attempt reads without a pause
 FOLLOWERS_FROM = 11  # an older client would not know why a follower is behind
 SKIPS_CONTROL_FROM = 11  # kafka-go and kafka-python 2.0 use older versions, and would give a control record to the application
@@ -340,14 +340,14 @@ class Fetch:
         first_pause_s = PAUSE_MAX_S if self.is_large else PAUSE_MIN_S
         pause_count = 0
         is_last = False
-        cold_rounds = 0
+        prefetches = 0
         remote_deadline = max(deadline, now() + REMOTE_WAIT_S)
         memory_deadline = deadline + MEMORY_WAIT_S
         self._subscribe(progress)
         try:
             while True:
                 if misses:
-                    cold_rounds += 1
+                    prefetches += 1
                     is_prefetched = await self._services.cold_reads.prefetch(misses.values(), self._prefetched)
                     is_last |= not is_prefetched or now() >= deadline + COLD_WAIT_MAX_S
                 progress.clear()
@@ -359,7 +359,7 @@ class Fetch:
                     await self._wait_for_memory(memory_deadline - now())
                     is_last |= self._is_without_records
                     continue
-                is_worth_more = not cold_rounds or (attempt.has_unread and cold_rounds < COLD_ROUNDS)
+                is_worth_more = not prefetches or (attempt.has_unread and prefetches < PREFETCHES_MAX)
                 if misses and not is_last and (is_worth_more or not self.is_enough(attempt)):
                     del attempt
                     self._reserve(0)

@@ -36,7 +36,7 @@ WAIT_MAX_S = 300.0
 SHORT_WAIT_S = 0.02
 MEMORY_WAIT_S = 1.0  # even for a member that never waits for records, or it would never have its turn
 LOAD_WAIT_S = 0.5
-COLD_ROUNDS_MAX = 8  # the most prefetches from disk after `max_wait_ms` has passed
+LATE_PREFETCHES_MAX = 8  # the most prefetches from disk after `max_wait_ms` has passed
 RECORDS_MAX = 100_000  # in one response
 BATCH_OPTIMIZED, RECORD_LIMIT = 0, 1
 NO_RECORDS: Fields = {"acknowledge_error_code": 0, "acknowledge_error_message": None, "records": b"", "acquired_records": ()}
@@ -274,7 +274,7 @@ class ShareFetch:
         """
         now = asyncio.get_running_loop().time
         progress = asyncio.Event()
-        late_rounds = 0
+        late_prefetches = 0
         deadline = now() + min(self._wait_max_s(), self._call.message.max_wait_ms / 1000)
         memory_deadline = max(deadline, now() + MEMORY_WAIT_S)
         tps = [share.partition.tp for share in self._shares.values()]
@@ -282,9 +282,9 @@ class ShareFetch:
         self._session.wakes.append(progress.set)
         progress.set()  # something may have changed since the first attempt
         try:
-            while not self._is_done and late_rounds < COLD_ROUNDS_MAX:
+            while not self._is_done and late_prefetches < LATE_PREFETCHES_MAX:
                 if self._cache_misses:
-                    late_rounds += now() >= deadline
+                    late_prefetches += now() >= deadline
                     if not await self._services.cold_reads.prefetch(self._cache_misses, self._prefetched):
                         return
                 elif self._lacks_memory and now() < memory_deadline:

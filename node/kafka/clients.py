@@ -23,9 +23,9 @@ logger = logging.getLogger(__name__)
 
 HELD_MAX = 500  # connections that are kept open for a while before they are refused
 PAUSE_KEPT_S = 11.0  # longer throttling ends when quotas change; a sensible quota causes no more than this
-LOGGED_REFUSALS_MAX = 20  # per round of REFUSAL_ROUND_S: a hostile client must not fill the log's disk
+LOGGED_REFUSALS_MAX = 20  # per window of REFUSAL_WINDOW_S: a hostile client must not fill the log's disk
 LOGGED_PER_CLIENT_MAX = 5  # of these, so that the reasons of other clients are still seen
-REFUSAL_ROUND_S = 10.0
+REFUSAL_WINDOW_S = 10.0
 
 
 class ClientConnection(Sender, Protocol):
@@ -78,8 +78,8 @@ class ClientConnections:
         self._held: set[ClientConnection] = set()  # until they are refused
         self.connections_refused = 0
         self.refused = 0
-        self._refusals_logged: set[tuple[str, str]] = set()  # in this round
-        self._refusal_round_ends = 0.0
+        self._refusals_logged: set[tuple[str, str]] = set()  # in this window
+        self._refusal_window_ends = 0.0
         self.full_at = float("-inf")  # when a connection was last refused because the node had too many, by the loop's time
 
     def replace(self, handshake: ClientConnection, connection: ClientConnection) -> None:
@@ -159,11 +159,11 @@ class ClientConnections:
                 connection.refuse(f"nothing received for {idle_max_ms} ms")
 
     def log_refusal(self, client: str, reason: object) -> None:
-        """Log why a connection was closed: each reason once per round and client, up to a number of lines."""
+        """Log why a connection was closed: each reason once per window and client, up to a number of lines."""
         now = asyncio.get_running_loop().time()
-        if now >= self._refusal_round_ends:
+        if now >= self._refusal_window_ends:
             self._refusals_logged = set()
-            self._refusal_round_ends = now + REFUSAL_ROUND_S
+            self._refusal_window_ends = now + REFUSAL_WINDOW_S
         self.refused += 1
         refusal = (client, str(reason))
         logged = self._refusals_logged

@@ -27,7 +27,7 @@ from ..controller.client import ControllerClient
 from ..controller.cluster_view import ClusterView
 from ..peers.parsing import parsed
 from ..tasks import Tasks
-from .probe_schedule import ROUND_S, ProbeSchedule, neighbours_of
+from .probe_schedule import TICK_S, ProbeSchedule, neighbours_of
 from .watched_peers import WatchedPeers
 
 logger = logging.getLogger(__name__)
@@ -100,10 +100,10 @@ class LinkMonitor:
 
     async def _run(self) -> None:
         while True:
-            await sleep(ROUND_S)
+            await sleep(TICK_S)
             if not self._others:
                 continue
-            due = self._schedule.next_round(
+            due = self._schedule.next_tick(
                 self._others, fenced=self._fenced, voters=self._voters(), has_controller=self._session.is_fresh
             )
             for node_id in sorted(due - self._probing):

@@ -153,7 +153,7 @@ class DigestServer:
         partition.compaction.is_held = True
 
     def _bounds(self, partition: Partition, request: DigestRequest) -> DigestResponse:
-        self._jobs.pop(partition, None)  # of an earlier round
+        self._jobs.pop(partition, None)  # of an earlier iteration
         # The scrubber comes first, because `partitions verify` must report the damage that a digest would have repaired.
         if partition.config.quorumlog_scrub_request != request.scrub_request or partition.scrubbing.is_requested:
             self.release(partition)

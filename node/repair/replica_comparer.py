@@ -1,13 +1,13 @@
 """Compares the in-sync replicas of the partitions that this node leads: as often as they are scrubbed, and on request.
 
-    DueComparisons         -> ReplicaComparer._begin       for each partition that is due
-    ReplicaComparer._work  -> _round -> ReadDigest         the bounds of each replica
-                                     -> Comparison.next_part
-                                     -> ReadDigest         the digest of each replica
-                                     -> Comparison.on_digests
-                           -> _finish -> StoreComparison   each replica stores the result
+    DueComparisons         -> ReplicaComparer._begin         for each partition that is due
+    ReplicaComparer._work  -> _iterate -> ReadDigest         the bounds of each replica
+                                       -> Comparison.next_part
+                                       -> ReadDigest         the digest of each replica
+                                       -> Comparison.on_digests
+                           -> _finish -> StoreComparison     each replica stores the result
 
-A round can take hours, so requested and periodic comparisons have a lane each, in which one round runs at a time.
+An iteration can take hours, so requested and periodic comparisons have a lane each, in which one iteration runs at a time.
 `partitions/repair/differences.py` makes the decisions. A difference is only reported, because the node cannot know which
 replica is right.
 """
@@ -43,7 +43,7 @@ logger = logging.getLogger(__name__)
 
 STORE_METHOD = "StoreComparison"
 CALL_TIMEOUT_S = 10.0
-FAILURES_MAX = 8  # rounds in a row that a replica has failed; then it is left out
+FAILURES_MAX = 8  # iterations in a row that a replica has failed; then it is left out
 RETRY_PAUSE_MIN_S, RETRY_PAUSE_MAX_S = 0.1, 5.0
 WAIT_MAX_S = 6 * 3600.0  # for a replica's check, repair or compaction
 STALLED_S = 120.0  # a node that computes a digest, and reads nothing
@@ -63,10 +63,10 @@ class _Running:
     partition_epoch: PartitionEpoch
     request: int
     is_requested: bool  # an operator may be waiting for it
-    progressed_at: float  # when it began, or its last round succeeded
+    progressed_at: float  # when it began, or its last iteration succeeded
     saved_at: float  # when it began, or its progress was last stored
-    next_round_at: float = 0.0
-    waits: int = 0  # rounds in a row that have not succeeded
+    next_iteration_at: float = 0.0
+    waits: int = 0  # iterations in a row that have not succeeded
     failures: dict[NodeId, int] = field(default_factory=dict)
 
     @property
@@ -78,7 +78,7 @@ class _Running:
 
 @dataclass(slots=True)
 class _Lane:
-    """The task that runs the rounds of either the requested or the periodic comparisons, while there are any."""
+    """The task that runs the iterations of either the requested or the periodic comparisons, while there are any."""
 
     task: asyncio.Task[None] | None = None
     has_work: asyncio.Event = field(default_factory=asyncio.Event)
@@ -105,7 +105,7 @@ class ReplicaComparer:
         self._worker = worker
         self._tasks = tasks
         self._due = DueComparisons(replicas, clock, tasks, interval_s=interval_s, begin=self._begin)
-        self._running: dict[Partition, _Running] = {}  # in the order of their next rounds
+        self._running: dict[Partition, _Running] = {}  # in the order of their next iterations
         self._lanes = {is_requested: _Lane() for is_requested in (True, False)}
         self._bytes_read: dict[NodeId, int] = {}  # as each node has last reported it
         self._is_closed = False
@@ -178,20 +178,20 @@ class ReplicaComparer:
         while waiting := [running for running in self._running.values() if running.is_requested == is_requested]:
             lane.has_work.clear()
             now = self._clock.now()
-            ready = [running for running in waiting if running.next_round_at <= now]
+            ready = [running for running in waiting if running.next_iteration_at <= now]
             if not ready:
-                await wait_at_most(lane.has_work, min(running.next_round_at for running in waiting) - now)
+                await wait_at_most(lane.has_work, min(running.next_iteration_at for running in waiting) - now)
             for running in ready if is_requested else ready[:AT_ONCE_MAX]:
                 await self._advance(running)
                 await sleep(0)
         lane.task = None
 
     async def _advance(self, running: _Running) -> None:
-        """Run one round of a comparison, and store its result if it was the last one."""
+        """Run one iteration of a comparison, and store its result if it was the last one."""
         comparison = running.comparison
         if running.is_current:
-            pause_s = await self._round(running)
-            running.next_round_at = self._clock.now() + pause_s
+            pause_s = await self._iterate(running)
+            running.next_iteration_at = self._clock.now() + pause_s
         if running.is_current and comparison.is_finished:
             await self._finish(running)
         elif running.is_current and running.progressed_at - running.saved_at > SAVE_INTERVAL_S:
@@ -199,8 +199,8 @@ class ReplicaComparer:
         if (comparison.is_finished or not running.is_current) and self._running.get(running.partition) is running:
             del self._running[running.partition]
 
-    async def _round(self, running: _Running) -> float:
-        """Compare one part, and return the seconds until the next round."""
+    async def _iterate(self, running: _Running) -> float:
+        """Compare one part, and return the seconds until the next iteration."""
         partition = running.partition
         comparison = running.comparison
         leader = partition.node_id

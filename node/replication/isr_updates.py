@@ -33,10 +33,10 @@ logger = logging.getLogger(__name__)
 
 REQUEST_TIMEOUT_S = 3.0
 PROPOSALS_MAX = 1_000
-PARTITIONS_PER_ROUND = 500  # after a search that found nothing, one round is skipped for so many partitions
-ROUNDS_SKIPPED_MAX = 9
+PARTITIONS_PER_TICK = 500  # after a search that found nothing, one tick is skipped for so many partitions
+TICKS_SKIPPED_MAX = 9
 AWAITED_S = 0.7  # at most, for a close follower to reach the high watermark and be proposed
-CALM_ROUNDS = 4  # skipped after a search in which no follower was behind, unless the metadata changes or the disk fills
+CALM_TICKS = 4  # skipped after a search in which no follower was behind, unless the metadata changes or the disk fills
 FINAL_REFUSALS = (ErrorCode.ineligible_replica, ErrorCode.invalid_request)
 
 
@@ -69,7 +69,7 @@ class IsrUpdates:
         self._session = session
         self._clock = clock
         self._interval_s = interval_s
-        self._rounds_to_skip = 0
+        self._ticks_to_skip = 0
         self._disturbed = asyncio.Event()  # ends the pause after a calm search
         self._brokers_at_last_search: Mapping[NodeId, Broker] | None = None  # the image's brokers at the last search
         self._full: dict[Partition, None] = {}  # partitions that refused records for lack of disk space
@@ -107,16 +107,16 @@ class IsrUpdates:
             ):
                 self._changes.note(partition)
 
-    async def _next_round(self) -> None:
-        """Wait for the next round that has work. Skipped rounds do not shift the times of later ones."""
+    async def _next_tick(self) -> None:
+        """Wait for the next tick that has work. Skipped ticks do not shift the times of later ones."""
         began = self._clock.now()
-        if not (self._full or self._rounds_to_skip):
+        if not (self._full or self._ticks_to_skip):
             await self._schedule.wait()
         await sleep(self._interval_s - (self._clock.now() - began) % self._interval_s)
 
     async def _run(self) -> None:
         while True:
-            await self._next_round()
+            await self._next_tick()
             if self._session.broker_epoch < 0:
                 continue
             self._disturbed.clear()
@@ -126,15 +126,15 @@ class IsrUpdates:
             except ClusterError as error:
                 logger.info("ISRs are not changed now: %s", error)
             if not self._schedule.due():
-                await wait_at_most(self._disturbed, CALM_ROUNDS * self._interval_s)
+                await wait_at_most(self._disturbed, CALM_TICKS * self._interval_s)
 
     async def _propose(self) -> None:
-        """Check the ISRs of all due partitions, and propose changes. If none is needed, skip some of the next rounds."""
+        """Check the ISRs of all due partitions, and propose changes. If none is needed, skip some of the next ticks."""
         brokers = self._cluster.image.brokers
-        if self._rounds_to_skip and brokers is self._brokers_at_last_search:  # otherwise a node may have returned
-            self._rounds_to_skip -= 1
+        if self._ticks_to_skip and brokers is self._brokers_at_last_search:  # otherwise a node may have returned
+            self._ticks_to_skip -= 1
             return
-        self._rounds_to_skip = 0
+        self._ticks_to_skip = 0
         self._brokers_at_last_search = brokers
         is_at_rest = True
         count = 0
@@ -142,7 +142,7 @@ class IsrUpdates:
             count += len(part)
             is_at_rest &= not await self._propose_for(part)
         if is_at_rest:
-            self._rounds_to_skip = min(count // PARTITIONS_PER_ROUND, ROUNDS_SKIPPED_MAX)
+            self._ticks_to_skip = min(count // PARTITIONS_PER_TICK, TICKS_SKIPPED_MAX)
 
     async def _propose_for(self, partitions: Sequence[Partition]) -> bool:
         """Send one AlterIsr request for those partitions that need another ISR.

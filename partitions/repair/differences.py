@@ -1,10 +1,10 @@
 """Decides which parts of a partition's replicas are compared, which replicas differ, and when they are compared again. No I/O.
 
-A *comparison* has rounds. In each, the leader collects the `Bounds` of the in-sync replicas, chooses a part that all of them
-have, and collects their digests of it (`digests.py`). A round that shows a difference counts only if the next one repeats it.
+A *comparison* has iterations. In each, the leader collects the `Bounds` of the in-sync replicas, chooses a part that all of them
+have, and collects their digests of it (`digests.py`). A difference counts only if the next iteration repeats it.
 
-    by batches   The rounds go from the newest offsets to the oldest, so that retention can only shorten the last part.
-    by keys      Each round covers all offsets, and one slice of the keys.
+    by batches   The iterations go from the newest offsets to the oldest, so that retention can only shorten the last part.
+    by keys      Each iteration covers all offsets, and one slice of the keys.
 
 The result is a `ComparisonRecord`, which each replica stores, so that it survives a restart and a change of the leader.
 """
@@ -29,7 +29,7 @@ ABANDONED_MS = 3_600_000  # four times the default of the longest timeout of a t
 
 
 class Bounds(NamedTuple):
-    """The offsets of one replica from which a round chooses its part."""
+    """The offsets of one replica from which an iteration chooses its part."""
 
     start: Offset  # the first offset on its disk
     high_watermark: Offset
@@ -121,12 +121,12 @@ class Comparison:
 
     def __init__(self, leader: NodeId, replicas: Sequence[NodeId], progress: Progress | None = None) -> None:
         self._leader = leader
-        self.nodes = sorted(replicas)  # those that have taken part in all rounds
+        self.nodes = sorted(replicas)  # those that have taken part in all iterations
         self.uncompared: dict[NodeId, str] = {}
         self._is_by_keys = False
         self._below: Offset | None = None  # by batches: the offsets from here on are compared
         self._slices = [(1, 0)]  # by keys: those that are left, as their number of slices and their index
-        self._suspected: list[tuple[NodeId, ...]] | None = None  # the groups of the last round, until the next confirms them
+        self._suspected: list[tuple[NodeId, ...]] | None = None  # the groups of the last iteration, until the next confirms them
         self._differing: list[tuple[Part, Mapping[NodeId, Digest]]] = []
         self._open_transaction: Difference | None = None
         self._is_over = False
@@ -158,7 +158,7 @@ class Comparison:
             self._is_over = True
 
     def next_part(self, bounds: Mapping[NodeId, Bounds], leader_now: Bounds, segments: Sequence[Segment]) -> Part | None:
-        """Begin a round, and return the part of which each replica must compute a digest, or None if this round needs none.
+        """Begin an iteration, and return the part of which each replica must compute a digest, or None if it needs none.
 
         The leader's entry in `bounds` must be older than the others, and `leader_now` newer. No replica has then compacted beyond
         the end of the part. `segments` are the leader's.
@@ -170,7 +170,7 @@ class Comparison:
             return None
         if not self._is_by_keys and any(sample.is_compacted for sample in samples):
             self._is_by_keys = True
-            self._differing.clear()  # compaction may have begun since the first round
+            self._differing.clear()  # compaction may have begun since the first iteration
         if self._is_by_keys:
             part = Part(start, leader_now.stable_end, *self._slices[-1])
         else:
@@ -184,7 +184,7 @@ class Comparison:
         return part
 
     def on_digests(self, part: Part, digests: Mapping[NodeId, Digest]) -> None:
-        """End a round with the digests of all `nodes`."""
+        """End an iteration with the digests of all `nodes`."""
         groups = _groups({node: digests[node] for node in self.nodes})
         if not self._is_confirmed(groups):
             return
@@ -197,17 +197,17 @@ class Comparison:
             self._below = part.start
 
     def on_too_many_keys(self, part: Part, offset: Offset) -> None:
-        """Divide the slice of this round, whose keys have filled a replica's memory at `offset`."""
+        """Divide the slice of this iteration, whose keys have filled a replica's memory at `offset`."""
         factor = min(SPLIT_MAX, 1 + (part.end - part.start) // max(1, offset - part.start))
         self._slices[-1:] = [(part.slices * factor, part.slice + part.slices * index) for index in range(factor)]
 
     def difference(self) -> Difference | None:
-        """Return how the replicas differ in the rounds so far, or None if they agree."""
+        """Return how the replicas differ in the iterations so far, or None if they agree."""
         if self._open_transaction is not None or not self._differing:
             return self._open_transaction
-        # A replica that was left out later still counts, unless it has missed a round that showed a difference.
+        # A replica that was left out later still counts, unless it has missed an iteration that showed a difference.
         nodes = sorted(self._differing[-1][1])
-        digests = {node: tuple(of_round[node] for _, of_round in self._differing) for node in nodes}
+        digests = {node: tuple(of_iteration[node] for _, of_iteration in self._differing) for node in nodes}
         return Difference(
             kind="keys" if self._is_by_keys else "records",
             start_offset=min(part.start for part, _ in self._differing),
@@ -224,7 +224,7 @@ class Comparison:
             self._is_over = True
 
     def _is_confirmed(self, groups: list[tuple[NodeId, ...]]) -> bool:
-        """Return whether a round counts: all replicas agree, or the previous round had the same groups."""
+        """Return whether an iteration counts: all replicas agree, or the previous iteration had the same groups."""
         is_confirmed = len(groups) == 1 or groups == self._suspected
         self._suspected = None if is_confirmed else groups
         return is_confirmed

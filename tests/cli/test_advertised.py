@@ -43,7 +43,7 @@ def misled(closed):
 
 @pytest.fixture(autouse=True)
 def without_waits(monkeypatch):
-    for name in ("GRACE_S", "FIRST_ROUND_S", "SECOND_ROUND_S"):
+    for name in ("GRACE_S", "FIRST_ATTEMPT_S", "SECOND_ATTEMPT_S"):
         monkeypatch.setattr(advertised, name, 0)
     monkeypatch.setattr(advertised, "PROBE_S", 60)
 

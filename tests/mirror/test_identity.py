@@ -53,10 +53,10 @@ def rebuild():
 @pytest.mark.slow
 @pytest.mark.parametrize("is_kafka", [False, True])
 def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuild, new, is_kafka, monkeypatch):
-    async def only_connect(sync, _round):
+    async def only_connect(sync, _cycle):
         await sync._source.topics(())
 
-    monkeypatch.setattr(Sync, "_refresh_pin", only_connect)  # as if the source were replaced in the middle of each round
+    monkeypatch.setattr(Sync, "_refresh_pin", only_connect)  # as if the source were replaced in the middle of each cycle
     source = rebuild()
     if is_kafka:
         report_level(monkeypatch, source, KAFKA)

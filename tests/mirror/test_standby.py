@@ -153,10 +153,10 @@ def test_changing_the_source_of_a_standby_needs_permission_to_alter_acls(start):
 
 
 def test_a_source_that_hides_its_users_is_a_finding_and_no_failure():
-    sync_round = Mock(source=AsyncMock(), differences=[])
-    sync_round.source.send_to_contact.return_value = Mock(error_code=ErrorCode.cluster_authorization_failed)
-    asyncio.run(compare_users(sync_round))
-    assert "refuses to list its users" in sync_round.differences[0]
+    cycle = Mock(source=AsyncMock(), differences=[])
+    cycle.source.send_to_contact.return_value = Mock(error_code=ErrorCode.cluster_authorization_failed)
+    asyncio.run(compare_users(cycle))
+    assert "refuses to list its users" in cycle.differences[0]
 
 
 @pytest.mark.extended

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from quorumlog.security import audit
-from quorumlog.security.audit import ROUND_S, AuditTrail, errors_in, redact_request
+from quorumlog.security.audit import WINDOW_S, AuditTrail, errors_in, redact_request
 from quorumlog.wire.codec import decode_request, encode_request
 from quorumlog.wire.errors import ErrorCode
 
@@ -25,14 +25,14 @@ def test_the_same_denial_is_counted() -> None:
     first, second = lines_of(trail, now=2.0)
     assert first == {"time": "2023-11-14T22:13:20.123+00:00", "node": 1, "event": "denied", "principal": "User:alice"}
     assert second["principal"] == "User:bob"
-    (repeated,) = lines_of(trail, now=1.0 + ROUND_S)
+    (repeated,) = lines_of(trail, now=1.0 + WINDOW_S)
     assert (repeated["principal"], repeated["repeated"]) == ("User:alice", 999)
-    assert lines_of(trail, now=1.0 + 3 * ROUND_S) == []
+    assert lines_of(trail, now=1.0 + 3 * WINDOW_S) == []
 
 
 def test_a_flood_is_bounded_and_displaces_no_other_events(monkeypatch: pytest.MonkeyPatch) -> None:
     """Denials beyond the byte limit are dropped and counted, while change events are still logged."""
-    monkeypatch.setattr(audit, "ROUND_BYTES_MAX", 10_000)
+    monkeypatch.setattr(audit, "WINDOW_BYTES_MAX", 10_000)
     trail = AuditTrail(node_id=1)
     for number in range(5_000):
         trail.add("denied", {"principal": f"User:{number}"}, now=1.0, wall_ms=0, is_repeatable=True)
@@ -40,7 +40,7 @@ def test_a_flood_is_bounded_and_displaces_no_other_events(monkeypatch: pytest.Mo
     lines = lines_of(trail, now=2.0)
     assert len(lines) < 200
     assert lines[-1]["principal"] == "User:admin"
-    (left_out,) = lines_of(trail, now=1.0 + ROUND_S)
+    (left_out,) = lines_of(trail, now=1.0 + WINDOW_S)
     assert left_out["event"] == "left out"
     assert left_out["count"] == 5_000 - (len(lines) - 1)
 
@@ -87,13 +87,13 @@ def test_a_long_name_is_cut_off() -> None:
 
 
 def test_a_flood_of_one_kind_leaves_room_for_other_kinds_of_the_same_event(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(audit, "ROUND_BYTES_MAX", 1)
+    monkeypatch.setattr(audit, "WINDOW_BYTES_MAX", 1)
     trail = AuditTrail(node_id=1)
     for kind in ("failed", "failed", "succeeded"):
         trail.add("login", {"result": kind}, now=1.0, wall_ms=0, kind=kind)
     assert [line["result"] for line in lines_of(trail, now=2.0)] == ["failed", "succeeded"]
-    trail.add("change", {}, now=1.0 + ROUND_S, wall_ms=0)
-    assert [(line["event"], line.get("of")) for line in lines_of(trail, 1.0 + ROUND_S)] == [
+    trail.add("change", {}, now=1.0 + WINDOW_S, wall_ms=0)
+    assert [(line["event"], line.get("of")) for line in lines_of(trail, 1.0 + WINDOW_S)] == [
         ("left out", "failed"),
         ("change", None),
     ]

@@ -10,7 +10,7 @@ from quorumlog.raft.driver import QuorumDriver
 from quorumlog.raft.quorum import Quorum
 from tests.fakes.loop import LANE, SimLoop
 
-ROUND_EVERY_S = 0.05  # production lets time pass every 10 ms, unless the quorum rests; elections take ten times this
+CYCLE_EVERY_S = 0.05  # production lets time pass every 10 ms, unless the quorum rests; elections take ten times this
 REST_MIN_S = 0.01
 
 
@@ -33,7 +33,7 @@ class QuorumOnLoop(QuorumDriver):
 
     def __init__(self, quorum: Quorum, *, round_trip: Callable[[], float], **settings: Any) -> None:
         super().__init__(quorum, **settings)
-        self._round_trip = round_trip  # seconds from something arriving to its round: what a sync takes
+        self._round_trip = round_trip  # seconds from something arriving to its cycle: what a sync takes
         self._is_over = False
         self._is_due = False
 
@@ -43,12 +43,12 @@ class QuorumOnLoop(QuorumDriver):
     def begin(self, context: Context) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        self._timer = self._loop.call_soon(self._run_round, context=self._context)
+        self._timer = self._loop.call_soon(self._run_cycle, context=self._context)
 
     def stop(self, timeout_s: float) -> bool:
         self._stopping = True
         if not self._is_over:
-            self._is_over = self._round()
+            self._is_over = self._cycle()
         return True
 
     def _wake(self) -> None:
@@ -59,13 +59,13 @@ class QuorumOnLoop(QuorumDriver):
     def _on_call(self) -> None:
         self._is_due = False
         self._timer.cancel()
-        self._run_round()
+        self._run_cycle()
 
-    def _run_round(self) -> None:
-        self._is_over = self._is_over or self._round()
+    def _run_cycle(self) -> None:
+        self._is_over = self._is_over or self._cycle()
         if not self._is_over:
-            wait_s = max(REST_MIN_S, rest_s) if (rest_s := self._quorum.idle_timeout_s()) else ROUND_EVERY_S
-            self._timer = self._loop.call_later(wait_s, self._run_round, context=self._context)
+            wait_s = max(REST_MIN_S, rest_s) if (rest_s := self._quorum.idle_timeout_s()) else CYCLE_EVERY_S
+            self._timer = self._loop.call_later(wait_s, self._run_cycle, context=self._context)
 
 
 class SlowWorker:

@@ -12,19 +12,19 @@ from tests.sim.run import DRAWINGS, run_plan
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["compaction", "transactions", "delays", "tiering"])
 def test_replicas_agree_under_faults(workload, monkeypatch):
-    """The replicas' digests are equal in every round of a comparison, while faults occur.
+    """The replicas' digests are equal in every iteration of a comparison, while faults occur.
 
-    The invariant alone would miss a false difference that the next round does not confirm.
+    The invariant alone would miss a false difference that the next iteration does not confirm.
     """
-    rounds = []
+    iterations = []
     on_digests = Comparison.on_digests
 
     def count_digests(comparison, part, digests):
-        rounds.append(len(set(digests.values())))
+        iterations.append(len(set(digests.values())))
         on_digests(comparison, part, digests)
 
     monkeypatch.setattr(Comparison, "on_digests", count_digests)
     plan = DRAWINGS[workload](101)
     options = replace(plan.options, settings=plan.options.settings | {"scrub_interval_s": 2})
     assert run_plan(replace(plan, options=options)).failure is None
-    assert set(rounds) == {1}
+    assert set(iterations) == {1}

@@ -150,18 +150,18 @@ class Audit:
         """
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
-                await self.write(ends_round=True)
+                await self.write(ends_window=True)
         except TimeoutError:
             logger.error("the audit log cannot be written: its disk does not respond")
             self._file = self._worker = None
 
-    async def write(self, *, ends_round: bool = False) -> None:
+    async def write(self, *, ends_window: bool = False) -> None:
         """Write the events buffered since the last call to the file, and queue them for the topic.
 
-        With `ends_round`, also write the counts of repeated events now, instead of at the end of their interval.
+        With `ends_window`, also write the counts of repeated events now, instead of at the end of their interval.
         """
         file = self._file
-        lines = self._trail.take(inf if ends_round else self._clock.now(), self._clock.wall_ms())
+        lines = self._trail.take(inf if ends_window else self._clock.now(), self._clock.wall_ms())
         if not lines:
             return
         if self._copy is not None:

@@ -1,6 +1,6 @@
 """Copies the source's ACLs that apply to mirrored topics and selected groups, or with `rules` all but those of the cluster.
 
-The copy never allows more than the source (see security/acl_copies.py). That also holds between the requests of a round, and
+The copy never allows more than the source (see security/acl_copies.py). That also holds between the requests of a cycle, and
 after one of them has failed: denials are created first, and deleted last.
 """
 
@@ -20,9 +20,9 @@ from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey
 
+from .cycle import SyncCycle
 from .owned import reconcile_resources, record_ownership
 from .resources import tenants_at_source
-from .round import Round
 from .source import check
 
 EVERY_ACL = {
@@ -40,85 +40,85 @@ PERMISSIONS = (Permission.ALLOW, Permission.DENY)
 UNKNOWN = "the source's ACL has a pattern type, an operation or a permission that is unknown here, and may mean this"
 
 
-async def copy_acls(sync_round: Round) -> None:
+async def copy_acls(cycle: SyncCycle) -> None:
     """Create the source's selected ACLs here, delete the copies that it has revoked, and report other ACLs as differences."""
-    response = await sync_round.source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
+    response = await cycle.source.send_to_contact(OutgoingRequest(ApiKey.DESCRIBE_ACLS, EVERY_ACL, range(1, 4)))
     check(response.error_code, "its ACLs")
     known = set(acls_in(response))
     unknown = set(_unknown_acls(response)) - known
     at_source = known | unknown
-    wanted = with_their_denials(_selected(sync_round, at_source), at_source)
-    refused = dict.fromkeys(unknown, UNKNOWN) | await _acls_exposing_tenants(sync_round, wanted)
-    is_open = sync_round.parts.config.allow_everyone_if_no_acl_found
-    writer = _Writer(sync_round)
+    wanted = with_their_denials(_selected(cycle, at_source), at_source)
+    refused = dict.fromkeys(unknown, UNKNOWN) | await _acls_exposing_tenants(cycle, wanted)
+    is_open = cycle.parts.config.allow_everyone_if_no_acl_found
+    writer = _Writer(cycle)
 
     copy = plan_copy(wanted, is_open=is_open, refused=refused)
     denials = _having(Permission.DENY, copy.acls)
     await _reconcile(writer, denials, denials & writer.present)
     if writer.refused:
         copy = plan_copy(wanted, is_open=is_open, refused=refused | writer.refused)
-    sync_round.differences += copy.sentences()
+    cycle.differences += copy.sentences()
 
     grants = _having(Permission.ALLOW, copy.acls)
     await _reconcile(writer, grants, grants & writer.present)
 
-    surplus = _surplus(sync_round, writer.present, at_source) - copy.acls
+    surplus = _surplus(cycle, writer.present, at_source) - copy.acls
     if is_open:  # a resource that the source closes must not lose its last ACL, if the one that replaces it was refused
         unprotected = set(map(pattern_of, wanted)) - set(map(pattern_of, writer.present - surplus))
         surplus = {acl for acl in surplus if pattern_of(acl) not in unprotected}
     await _reconcile(writer, set(), _having(Permission.ALLOW, surplus))
 
     # Copied grants outlive the source's if their topic was promoted, or if another mirror has created them.
-    outliving = [acl for acl in writer.present - grants if description(acl) in sync_round.image.copied]
+    outliving = [acl for acl in writer.present - grants if description(acl) in cycle.image.copied]
     needed = dict(sorted(limited_grants(surplus, outliving)))
     for denial, grant in needed.items():
-        sync_round.differences.append(f"{description(denial)}: not deleted, because it limits the {description(grant)}")
+        cycle.differences.append(f"{description(denial)}: not deleted, because it limits the {description(grant)}")
     await _reconcile(writer, set(), _having(Permission.DENY, surplus) - needed.keys())
 
 
-async def adopt_old_grants(sync_round: Round, topic: str) -> None:
+async def adopt_old_grants(cycle: SyncCycle, topic: str) -> None:
     """Record the grants for a topic as the mirror's, if version 0.3 has copied the topic.
 
     That version recorded no owners, and deleted each grant for a mirrored topic that the source lacked. It also recorded no
     lineage, so this must be called before the topic gets one.
     """
-    image = sync_round.image
-    if sync_round.config.acls and topic in image.mirrored and topic not in image.lineages:
+    image = cycle.image
+    if cycle.config.acls and topic in image.mirrored and topic not in image.lineages:
         grants = [acl for acl in _having(Permission.ALLOW, image.access.acls) if _names_any_topic(acl, {topic})]
-        await record_ownership(sync_round, sorted(map(description, grants)))
+        await record_ownership(cycle, sorted(map(description, grants)))
 
 
 async def _reconcile(writer: _Writer, at_source: set[Acl], here: set[Acl]) -> None:
     """Create the ACLs that are only in `at_source`, and delete those of the mirror that are only in `here`."""
     theirs = {description(acl): acl for acl in denials_first(at_source)}
     ours = {description(acl): acl for acl in denials_first(here)}
-    await reconcile_resources(writer.sync_round, theirs, ours, partial(writer.write, theirs, ours))
+    await reconcile_resources(writer.cycle, theirs, ours, partial(writer.write, theirs, ours))
 
 
 class _Writer:
-    """Creates and deletes ACLs during one round, and knows the results before the node's image does."""
+    """Creates and deletes ACLs during one cycle, and knows the results before the node's image does."""
 
-    def __init__(self, sync_round: Round) -> None:
-        self.sync_round = sync_round
-        self.present = set(sync_round.image.access.acls)
+    def __init__(self, cycle: SyncCycle) -> None:
+        self.cycle = cycle
+        self.present = set(cycle.image.access.acls)
         self.refused: dict[Acl, str] = {}  # by the controller, with its reason
 
     async def write(self, theirs: Mapping[str, Acl], ours: Mapping[str, Acl], keys: list[str]) -> None:
         """Create those of the ACLs with these keys that the source has, and delete the others.
 
-        A refused ACL is a problem of the round, but does not end it: revoked grants must still be deleted.
+        A refused ACL is a problem of the cycle, but does not end it: revoked grants must still be deleted.
         """
         if missing := tuple(theirs[key] for key in keys if key in theirs):
-            reply = await self.sync_round.request_controller(CreateAcls(missing))
+            reply = await self.cycle.request_controller(CreateAcls(missing))
             assert isinstance(reply, ItemResults)
             for acl, result in zip(missing, reply.items, strict=True):
                 if result.error_code:
                     self.refused[acl] = result.error_message or result.error_code.name
-                    self.sync_round.add_problem(f"{description(acl)}: {self.refused[acl]}")
+                    self.cycle.add_problem(f"{description(acl)}: {self.refused[acl]}")
                 else:
                     self.present.add(acl)
         if revoked := [ours[key] for key in keys if key not in theirs]:
-            await self.sync_round.request_controller(DeleteAcls(tuple(AclFilter(*astuple(acl)) for acl in revoked)))
+            await self.cycle.request_controller(DeleteAcls(tuple(AclFilter(*astuple(acl)) for acl in revoked)))
             self.present.difference_update(revoked)
 
 
@@ -126,7 +126,7 @@ def _having(permission: Permission, acls: Iterable[Acl]) -> set[Acl]:
     return {acl for acl in acls if acl.permission is permission}
 
 
-def _selected(now: Round, acls: Iterable[Acl]) -> set[Acl]:
+def _selected(now: SyncCycle, acls: Iterable[Acl]) -> set[Acl]:
     """Return those of the ACLs that the mirror's settings select."""
     if now.config.rules:
         promoted = set(split_list(now.config.topics_ended))
@@ -134,7 +134,7 @@ def _selected(now: Round, acls: Iterable[Acl]) -> set[Acl]:
     return copied_acls(acls, now.topics(), now.config.groups_pattern)
 
 
-def _surplus(now: Round, present: set[Acl], at_source: set[Acl]) -> set[Acl]:
+def _surplus(now: SyncCycle, present: set[Acl], at_source: set[Acl]) -> set[Acl]:
     """Return the ACLs of this cluster that must go unless the copy has them.
 
     These are the selected ones, and the revoked denials that the mirror has copied only because they limited a grant.
@@ -149,7 +149,7 @@ def _surplus(now: Round, present: set[Acl], at_source: set[Acl]) -> set[Acl]:
     return _selected(now, present) | revoked
 
 
-async def _acls_exposing_tenants(now: Round, acls: Collection[Acl]) -> dict[Acl, str]:
+async def _acls_exposing_tenants(now: SyncCycle, acls: Collection[Acl]) -> dict[Acl, str]:
     """Return the source's ACLs for all users whose copies would expose a tenant's topics, each with that reason.
 
     An ACL for all users does not apply inside a tenant, but its copy would apply here as long as this cluster lacks the tenant.

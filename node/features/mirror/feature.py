@@ -41,13 +41,13 @@ from .copier import Copier
 from .cut_driver import CutDriver
 from .cut_follower import METHOD as STEP_METHOD
 from .cut_follower import CutFollower
+from .cycle import CopiedEnds, SyncCycle
 from .inheritance import METHOD as DEFAULTS_METHOD
 from .inheritance import encode_topic_defaults
 from .led import LedCopy
 from .pairing import read_final_ends, read_pairing
 from .passwords import report_versions
 from .pinning import SourcePin
-from .round import CopiedEnds, Round
 from .source import CONTROLLER_TIMEOUT_S, Dialer
 from .source_watch import SourceWatch
 from .stragglers import find_members
@@ -158,7 +158,7 @@ class Mirrors(NodeFeature):
         watched = self._watched.get(question.resource)
         return None if watched is None else watched.watch.report
 
-    def _ask_source[T](self, ask: Callable[[Round], Awaitable[T]], question: ReportRequest) -> Awaitable[T] | None:
+    def _ask_source[T](self, ask: Callable[[SyncCycle], Awaitable[T]], question: ReportRequest) -> Awaitable[T] | None:
         watched = self._watched.get(question.resource)
         return None if watched is None else watched.watch.ask(ask)
 
@@ -353,7 +353,7 @@ class Mirrors(NodeFeature):
                 if (report := led_copy.report(has_ended=has_ended)) is not None:
                     reports[led_copy.partition.topic_id].append(report)
             for topic_id, partitions in reports.items():
-                with suppress(ClusterError):  # the next round reports them again
+                with suppress(ClusterError):  # the next cycle reports them again
                     await self._parts.controller.request(
                         ReportMirrored(topic_id, tuple(partitions)), timeout_s=CONTROLLER_TIMEOUT_S
                     )

@@ -39,7 +39,7 @@ async def read_static_defaults(parts: NodeParts) -> StaticDefaults:
 
 
 class Inheritance:
-    """The comparison of the source's defaults with those of this cluster, during one round of a mirror's sync."""
+    """The comparison of the source's defaults with those of this cluster, during one cycle of a mirror's sync."""
 
     def __init__(self, image: Image, static_defaults: StaticDefaults) -> None:
         self._image = image

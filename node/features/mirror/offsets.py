@@ -25,10 +25,10 @@ from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.ids import Offset, TopicPartition
 
 from .cut_follower import CutFollower, CutOffsets
-from .round import CopiedEnds, Round, SourceGroup
+from .cycle import CopiedEnds, SourceGroup, SyncCycle
 from .source import SourceError, check
 
-WAIT_S = 2.0  # how long a round waits for the records; an idle partition is fetched twice a second
+WAIT_S = 2.0  # how long a cycle waits for the records; an idle partition is fetched twice a second
 PAUSE_S = 0.25
 Positions = dict[str, list[CopiedOffset]]  # by group
 
@@ -62,60 +62,60 @@ class PositionCopier(ABC):
         """The offsets of the last cut, or None if the mirror copies these positions without cuts."""
         return None if self._cuts is None else self._cuts.offsets
 
-    async def copy(self, sync_round: Round) -> None:
+    async def copy(self, cycle: SyncCycle) -> None:
         """Read the groups' positions at the source, and write them here once the records from before the reading are copied.
 
-        If the records are late, the reading is kept for the next round. Positions that differ here are reported as differences.
+        If the records are late, the reading is kept for the next cycle. Positions that differ here are reported as differences.
         """
-        reading = self._waiting = self._waiting or await self._read(sync_round)
-        if (ends := await self._ends_after(sync_round, reading)) is not None:
+        reading = self._waiting = self._waiting or await self._read(cycle)
+        if (ends := await self._ends_after(cycle, reading)) is not None:
             self._waiting = None
             self._released = reading.positions
             self._wanted = {}
             self._stopped = ends.stopped
             self._wanted_topics = reading.topics
-            topics = sync_round.topics()
+            topics = cycle.topics()
             for group_id, offsets in reading.positions.items():
-                with sync_round.recording_problems(f"{self.TITLE} {group_id}"):
+                with cycle.recording_problems(f"{self.TITLE} {group_id}"):
                     copied = await self._write(
-                        sync_round, group_id, [position for position in offsets if position.topic in topics], ends
+                        cycle, group_id, [position for position in offsets if position.topic in topics], ends
                     )
                     self._wanted |= {
                         GroupPartition(group_id, position.topic, position.partition): position.offset for position in copied
                     }
-            self.read_at = None if sync_round.problems else reading.began_at
+            self.read_at = None if cycle.problems else reading.began_at
         if self._wanted is not None:
-            await self._compare(sync_round, self._wanted)
+            await self._compare(cycle, self._wanted)
 
-    async def _compare(self, sync_round: Round, copied: Mapping[GroupPartition, Offset]) -> None:
+    async def _compare(self, cycle: SyncCycle, copied: Mapping[GroupPartition, Offset]) -> None:
         """Report the groups whose positions differ from the copied ones. At a standby, a group that is behind is a problem."""
         cut = self._cut
-        stored = await self._held(sync_round)
+        stored = await self._held(cycle)
         wanted = dict(copied)
-        topics = sync_round.topics()
+        topics = cycle.topics()
         latest_cut = self._cut
         for group_id, offsets in latest_cut.groups.items() if latest_cut else ():
             if cut is None or cut.groups.get(group_id) != offsets:  # it has moved while `stored` was read
                 for position in offsets:
                     key = GroupPartition(group_id, position.topic, position.partition)
                     wanted[key] = stored[key] = position.offset
-            elif sync_round.parts.groups.node_of(group_id) == sync_round.parts.config.node_id:
+            elif cycle.parts.groups.node_of(group_id) == cycle.parts.config.node_id:
                 for position in (position for position in offsets if position.topic in topics):
                     wanted[GroupPartition(group_id, position.topic, position.partition)] = position.offset
         compared = {key: offset for key, offset in stored.items() if key.topic in self._wanted_topics or key in wanted}
-        sync_round.differences += self._differences(wanted, compared)
-        if sync_round.config.standby:
+        cycle.differences += self._differences(wanted, compared)
+        if cycle.config.standby:
             behind = {
                 key.group_id
                 for key, offset in wanted.items()
                 if offset > stored.get(key, 0) and key.topic in topics and (key.topic, key.partition) not in self._stopped
             }
             for group_id in sorted(behind):
-                sync_round.add_problem(
+                cycle.add_problem(
                     f"{self.TITLE} {group_id}: its offsets have not arrived. If it has members in this cluster, stop them"
                 )
 
-    async def _read(self, now: Round) -> SourcePositions:
+    async def _read(self, now: SyncCycle) -> SourcePositions:
         """Read from the source the positions of the selected groups of this type that this node coordinates here."""
         positions = Positions()
         groups = await now.groups()
@@ -127,12 +127,12 @@ class PositionCopier(ABC):
                         positions[group_id] = await self.read_group(now, group_id, group, topics)
         return SourcePositions(positions, None if now.problems else now.began_at, now.parts.host.clock.now(), topics)
 
-    async def read_group(self, now: Round, group_id: str, group: SourceGroup, topics: Collection[str]) -> list[CopiedOffset]:
+    async def read_group(self, now: SyncCycle, group_id: str, group: SourceGroup, topics: Collection[str]) -> list[CopiedOffset]:
         """Read the positions that one group has in these topics at the source. Raises SourceError."""
         response = await now.source.send(group.coordinator, self._request(group_id))
         return [position for position in self._offsets_in(response, topics) if position.offset >= 0]
 
-    async def _ends_after(self, now: Round, reading: SourcePositions) -> CopiedEnds | None:
+    async def _ends_after(self, now: SyncCycle, reading: SourcePositions) -> CopiedEnds | None:
         """Wait briefly until all records from before the reading are copied. Return the copies' ends, or else None."""
         if not any(reading.positions.values()):
             return CopiedEnds({}, reading.ended_at)
@@ -157,7 +157,7 @@ class PositionCopier(ABC):
             return False
         return self._cut.requested_at < reading.ended_at
 
-    async def _write(self, now: Round, group_id: str, offsets: list[CopiedOffset], ends: CopiedEnds) -> list[CopiedOffset]:
+    async def _write(self, now: SyncCycle, group_id: str, offsets: list[CopiedOffset], ends: CopiedEnds) -> list[CopiedOffset]:
         """Store one group's offsets here, limited to the copies' high watermarks, and return the offsets that it should have.
 
         The result includes the offsets of stopped partitions, which are not stored. Raises SourceError, after storing the others,
@@ -182,7 +182,7 @@ class PositionCopier(ABC):
             raise SourceError(f"its offset of {min(skipped)} waits until that partition is being copied")
         return copied + [position for tp, position in by_partition.items() if tp in ends.stopped]  # those show as differences
 
-    async def _held(self, now: Round) -> dict[GroupPartition, Offset]:
+    async def _held(self, now: SyncCycle) -> dict[GroupPartition, Offset]:
         """Return the positions that the selected groups have on this coordinator, in the mirrored topics."""
         topics = now.topics()
         positions = dict[GroupPartition, Offset]()

@@ -14,13 +14,13 @@ from quorumlog.metadata.mirrors import is_unclaimed
 from quorumlog.metadata.requests import NoteCopied, Reply
 from quorumlog.wire.errors import ClusterError
 
-from .round import Round
+from .cycle import SyncCycle
 
 KEYS_PER_REQUEST = 500
 
 
 async def reconcile_resources[V](
-    sync_round: Round,
+    cycle: SyncCycle,
     source_resources: Mapping[str, V],
     local_resources: Mapping[str, V],
     write: Callable[[list[str]], Awaitable[None]],
@@ -32,10 +32,10 @@ async def reconcile_resources[V](
     """
 
     def is_adopted(key: str) -> bool:
-        config = sync_round.config
-        is_equal_copy = key in sync_round.image.copied and source_resources.get(key) == local_resources[key]
+        config = cycle.config
+        is_equal_copy = key in cycle.image.copied and source_resources.get(key) == local_resources[key]
         is_wanted = config.standby or (config.rules and is_equal_copy)
-        return is_wanted and is_unclaimed(sync_round.image, key)
+        return is_wanted and is_unclaimed(cycle.image, key)
 
     unequal = [
         key
@@ -44,22 +44,22 @@ async def reconcile_resources[V](
     ]
     changed = []
     for key in unequal:
-        if key not in local_resources or sync_round.image.copied.get(key) == sync_round.mirror or is_adopted(key):
+        if key not in local_resources or cycle.image.copied.get(key) == cycle.mirror or is_adopted(key):
             changed.append(key)
         else:
             state = "other values than at the source" if key in source_resources else "only in this cluster"
-            sync_round.differences.append(f"{key}: {state}, and not created by the mirror")
-    await record_ownership(sync_round, sorted({*changed, *filter(is_adopted, local_resources)}))
+            cycle.differences.append(f"{key}: {state}, and not created by the mirror")
+    await record_ownership(cycle, sorted({*changed, *filter(is_adopted, local_resources)}))
     for portion in split_keys(changed):
         await write(portion)
         if removed := tuple(key for key in portion if key not in source_resources):
-            await sync_round.request_controller(NoteCopied(sync_round.mirror, removed=removed))
+            await cycle.request_controller(NoteCopied(cycle.mirror, removed=removed))
 
 
-async def record_ownership(sync_round: Round, keys: Iterable[str]) -> None:
+async def record_ownership(cycle: SyncCycle, keys: Iterable[str]) -> None:
     """Have the controller record the resources with these keys as created by this mirror, unless they are recorded already."""
-    for portion in split_keys([key for key in keys if is_unclaimed(sync_round.image, key)]):
-        await sync_round.request_controller(NoteCopied(sync_round.mirror, added=tuple(portion)))
+    for portion in split_keys([key for key in keys if is_unclaimed(cycle.image, key)]):
+        await cycle.request_controller(NoteCopied(cycle.mirror, added=tuple(portion)))
 
 
 def split_keys(keys: list[str]) -> list[list[str]]:

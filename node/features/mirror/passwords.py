@@ -17,8 +17,8 @@ from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.reports import PASSWORD_VERSIONS, PasswordVersion
 
 from ...leading.reports import ReportRequest
+from .cycle import SyncCycle
 from .owned import split_keys
-from .round import Round
 from .source import BROKER, SourceError, check
 
 KEY_PREFIX = "password versions "  # in `Image.copied`; the version here, the one at the source and the user follow
@@ -31,29 +31,29 @@ def report_versions(image: Image, request: ReportRequest) -> list[PasswordVersio
     return list(_versions_in(image).values())
 
 
-async def compare_passwords(sync_round: Round) -> None:
+async def compare_passwords(cycle: SyncCycle) -> None:
     """Report each user of both clusters whose password has changed in only one, and remember the versions of the others."""
-    if not sync_round.image.access.credentials or not await sync_round.is_source_quorumlog():
+    if not cycle.image.access.credentials or not await cycle.is_source_quorumlog():
         return
-    source_versions = await _read_versions(sync_round)
-    local_versions = _versions_in(sync_round.image)
+    source_versions = await _read_versions(cycle)
+    local_versions = _versions_in(cycle.image)
     keys = set()
     for user in sorted(source_versions.keys() & local_versions.keys()):
         here, there = local_versions[user], source_versions[user]
         paired_here, paired_there = matching_pair(here, there)
         keys.add(f"{KEY_PREFIX}{paired_here} {paired_there} {user}")
         if paired_there != there.version:
-            sync_round.differences.append(f"user {user!a} has a new password at the source: set it here {CHANGE_REMEDY}")
+            cycle.differences.append(f"user {user!a} has a new password at the source: set it here {CHANGE_REMEDY}")
         elif paired_here != here.version:
-            sync_round.differences.append(f"user {user!a} has a new password only here: set it at the source {CHANGE_REMEDY}")
+            cycle.differences.append(f"user {user!a} has a new password only here: set it at the source {CHANGE_REMEDY}")
     for user in local_versions.keys() - source_versions.keys():  # the source may create it again, with another password
         keys.update(f"{KEY_PREFIX}{own} {other} {user}" for own, other in local_versions[user].pairs)
-    stored = {key for key in sync_round.image.copied if key.startswith(KEY_PREFIX)}
+    stored = {key for key in cycle.image.copied if key.startswith(KEY_PREFIX)}
     for portion in split_keys(sorted(keys ^ stored)):
         # The pairs of an ended mirror must be claimed before they can be removed.
-        await sync_round.request_controller(NoteCopied(sync_round.mirror, added=tuple(portion)))
+        await cycle.request_controller(NoteCopied(cycle.mirror, added=tuple(portion)))
         if outdated := tuple(key for key in portion if key not in keys):
-            await sync_round.request_controller(NoteCopied(sync_round.mirror, removed=outdated))
+            await cycle.request_controller(NoteCopied(cycle.mirror, removed=outdated))
 
 
 def matching_pair(here: PasswordVersion, there: PasswordVersion) -> tuple[str, str]:
@@ -78,10 +78,10 @@ def _versions_in(image: Image) -> dict[str, PasswordVersion]:
     return {user: PasswordVersion(user, sha256(salt).hexdigest()[:16], pairs[user]) for user, salt in salts.items()}
 
 
-async def _read_versions(sync_round: Round) -> Mapping[str, PasswordVersion]:
+async def _read_versions(cycle: SyncCycle) -> Mapping[str, PasswordVersion]:
     """Request the versions of the source's passwords, by user. Raises SourceError."""
     try:
-        result = (await sync_round.settings(BROKER, [""], [PASSWORD_VERSIONS.name]))[""]
+        result = (await cycle.settings(BROKER, [""], [PASSWORD_VERSIONS.name]))[""]
         check(result.error_code, "the versions of its passwords")
         portions = [msgspec.json.decode(entry.value or "", type=list[PasswordVersion]) for entry in result.configs]
     except (LookupError, msgspec.DecodeError) as error:

@@ -6,17 +6,17 @@ from quorumlog.metadata.access.requests import AlterQuotas, QuotaChange, QuotaCh
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey
 
+from .cycle import SyncCycle
 from .owned import check_items, reconcile_resources
-from .round import Round
 from .source import check
 
 TYPES = ("user", "client-id", "ip")  # in the order of the fields of an entity
 Quota = tuple[QuotaEntity, str, float]
 
 
-async def copy_quotas(sync_round: Round) -> None:
+async def copy_quotas(cycle: SyncCycle) -> None:
     """Make this cluster's client quotas equal to the source's, and report those that cannot be copied."""
-    response = await sync_round.source.send_to_contact(
+    response = await cycle.source.send_to_contact(
         OutgoingRequest(ApiKey.DESCRIBE_CLIENT_QUOTAS, {"components": [], "strict": False})
     )
     check(response.error_code, "its quotas")
@@ -28,8 +28,8 @@ async def copy_quotas(sync_round: Round) -> None:
             if names.keys() <= set(TYPES) and quota.key in (*CLIENT_QUOTA_KEYS, *IP_QUOTA_KEYS):
                 theirs[_key(entity, quota.key)] = entity, quota.key, quota.value
             else:
-                sync_round.differences.append(f"quota {quota.key} of {names}: not copied, because this cluster has no such quota")
-    quotas = sync_round.image.access.quotas
+                cycle.differences.append(f"quota {quota.key} of {names}: not copied, because this cluster has no such quota")
+    quotas = cycle.image.access.quotas
     ours = {_key(entity, key): (entity, key, value) for entity in quotas for key, value in quotas[entity].items()}
 
     def change(key: str) -> QuotaChanges:
@@ -37,9 +37,9 @@ async def copy_quotas(sync_round: Round) -> None:
         return QuotaChanges(entity, (QuotaChange(name, value if key in theirs else None),))
 
     async def write(keys: list[str]) -> None:
-        check_items(await sync_round.request_controller(AlterQuotas(tuple(map(change, keys)))))
+        check_items(await cycle.request_controller(AlterQuotas(tuple(map(change, keys)))))
 
-    await reconcile_resources(sync_round, theirs, ours, write)
+    await reconcile_resources(cycle, theirs, ours, write)
 
 
 def _key(entity: QuotaEntity, key: str) -> str:

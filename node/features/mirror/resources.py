@@ -21,8 +21,8 @@ from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.wording import join_limited
 
+from .cycle import SyncCycle
 from .owned import reconcile_resources, record_ownership, split_keys
-from .round import Round
 from .source import SourceError, check
 
 GROUP = 32  # the resource types in DescribeConfigs
@@ -33,84 +33,78 @@ REFUSALS = (ErrorCode.invalid_config, ErrorCode.policy_violation)
 Settings = dict[str, dict[str, str]]  # by the name of the resource
 
 
-async def copy_tenants(sync_round: Round) -> None:
+async def copy_tenants(cycle: SyncCycle) -> None:
     """Make this cluster's tenants equal to the source's. Raises SourceError if the mirror's user may not list them."""
-    if (theirs := await tenants_at_source(sync_round)) is None:
+    if (theirs := await tenants_at_source(cycle)) is None:
         raise SourceError("the source shows them only to a user with DESCRIBE_CONFIGS on the cluster")
-    await _follow(sync_round, ResourceKind.TENANT, theirs, sync_round.image.access.tenants)
+    await _follow(cycle, ResourceKind.TENANT, theirs, cycle.image.access.tenants)
 
 
-async def tenants_at_source(sync_round: Round) -> Settings | None:
+async def tenants_at_source(cycle: SyncCycle) -> Settings | None:
     """Return the settings of the source's tenants by name, or None if the mirror's user may not list them."""
-    names = await _listed(sync_round, TENANT) if await sync_round.is_source_quorumlog() else []
-    return None if names is None else await _own_settings(sync_round, TENANT, names)
+    names = await _listed(cycle, TENANT) if await cycle.is_source_quorumlog() else []
+    return None if names is None else await _own_settings(cycle, TENANT, names)
 
 
-async def copy_group_settings(sync_round: Round) -> None:
+async def copy_group_settings(cycle: SyncCycle) -> None:
     """Copy the settings of the selected groups from the source, and report those that this cluster cannot apply."""
-    if not await sync_round.source.offers(ApiKey.CONSUMER_GROUP_DESCRIBE, 1):  # groups have settings since Kafka 4.0
+    if not await cycle.source.offers(ApiKey.CONSUMER_GROUP_DESCRIBE, 1):  # groups have settings since Kafka 4.0
         return
-    names = await _selected(sync_round, GROUP, sync_round.image.group_configs)
-    theirs = await _own_settings(sync_round, GROUP, names)
+    names = await _selected(cycle, GROUP, cycle.image.group_configs)
+    theirs = await _own_settings(cycle, GROUP, names)
     if hidden := [name for name in names if name not in theirs]:
-        sync_round.differences.append(
-            f"settings of the groups {join_limited(hidden)}: the user at the source lacks DESCRIBE_CONFIGS"
-        )
+        cycle.differences.append(f"settings of the groups {join_limited(hidden)}: the user at the source lacks DESCRIBE_CONFIGS")
     for name, settings in theirs.items():
         for key, value in sorted(settings.items()):
-            if key not in GROUP_SETTINGS or (key == DEAD_LETTER_TOPIC and value and value not in sync_round.image.topics):
+            if key not in GROUP_SETTINGS or (key == DEAD_LETTER_TOPIC and value and value not in cycle.image.topics):
                 lacking = "that topic" if key in GROUP_SETTINGS else "that setting"
-                sync_round.differences.append(
-                    f"group {name}: {key}={settings.pop(key)} is not copied: this cluster lacks {lacking}"
-                )
+                cycle.differences.append(f"group {name}: {key}={settings.pop(key)} is not copied: this cluster lacks {lacking}")
         if DEAD_LETTER_TOPIC not in settings:
-            settings.pop(DEAD_LETTER_OWNER, None)  # the controller would drop it in each round
-    await _follow(sync_round, ResourceKind.GROUP, theirs, {name: sync_round.image.group_configs.get(name, {}) for name in theirs})
+            settings.pop(DEAD_LETTER_OWNER, None)  # the controller would drop it in each cycle
+    await _follow(cycle, ResourceKind.GROUP, theirs, {name: cycle.image.group_configs.get(name, {}) for name in theirs})
 
 
-async def copy_subscriptions(sync_round: Round) -> None:
+async def copy_subscriptions(cycle: SyncCycle) -> None:
     """Copy the source's push subscriptions of the mirrored topics, with their secrets, in the paused state.
 
     If they were not paused, a gateway of this cluster would post each record a second time.
     """
-    if not await sync_round.is_source_quorumlog():
+    if not await cycle.is_source_quorumlog():
         return
-    visible = await _own_settings(
-        sync_round, SUBSCRIPTION, await _selected(sync_round, SUBSCRIPTION, sync_round.image.subscription_configs)
-    )
+    visible = await _own_settings(cycle, SUBSCRIPTION, await _selected(cycle, SUBSCRIPTION, cycle.image.subscription_configs))
     keys = (*subscription.HIDDEN, subscription.URL)  # the Authorization header must belong to the URL
-    secrets = await _own_settings(sync_round, SUBSCRIPTION, [name for name in visible if visible[name]], keys)
-    image = sync_round.image
-    topics = sync_round.topics()
+    secrets = await _own_settings(cycle, SUBSCRIPTION, [name for name in visible if visible[name]], keys)
+    image = cycle.image
+    topics = cycle.topics()
     theirs = Settings()
     ours = Settings()
     for name, settings in visible.items():
         existing = _without_reports(image.subscription_configs.get(name, {}))
-        has_lost_topic = sync_round.config.standby and existing.get(subscription.TOPIC, "") not in image.topics
+        has_lost_topic = cycle.config.standby and existing.get(subscription.TOPIC, "") not in image.topics
         if existing and existing[subscription.TOPIC] not in topics and not has_lost_topic:
             continue
         ours[name], topic = existing, settings.get(subscription.TOPIC, "")
         if topic in topics and settings.get(subscription.TOPIC_ID) == str(image.mirrored[topic].source_id):
             if name not in secrets:
-                sync_round.differences.append(
+                cycle.differences.append(
                     f"subscription {name}: its secret needs READ and ALTER_CONFIGS on its group at the source"
                 )
             overrides = {subscription.TOPIC_ID: str(image.topics[topic].topic_id), subscription.STATE: subscription.PAUSED}
             theirs[name] = _without_reports(settings) | overrides | secrets.get(name, {})
             if existing.get(subscription.ID) not in (None, settings.get(subscription.ID)):
                 del theirs[name]  # the source has created it again, so it is deleted first
-    await _follow(sync_round, ResourceKind.SUBSCRIPTION, theirs, ours)
-    if sync_round.config.standby:
-        await _note_running(sync_round, {name: visible[name] for name in ours})
+    await _follow(cycle, ResourceKind.SUBSCRIPTION, theirs, ours)
+    if cycle.config.standby:
+        await _note_running(cycle, {name: visible[name] for name in ours})
 
 
-async def _note_running(sync_round: Round, subscriptions: Settings) -> None:
+async def _note_running(cycle: SyncCycle, subscriptions: Settings) -> None:
     """Record which of the source's subscriptions run, so that the standby resumes these when it takes over."""
     states = {running_subscription_key(name): settings.get(subscription.STATE) for name, settings in subscriptions.items()}
-    await record_ownership(sync_round, [key for key, state in states.items() if state == subscription.RUNNING])
-    halted = [key for key, state in states.items() if state != subscription.RUNNING and key in sync_round.image.copied]
+    await record_ownership(cycle, [key for key, state in states.items() if state == subscription.RUNNING])
+    halted = [key for key, state in states.items() if state != subscription.RUNNING and key in cycle.image.copied]
     for portion in split_keys(halted):
-        await sync_round.request_controller(NoteCopied(sync_round.mirror, removed=tuple(portion)))
+        await cycle.request_controller(NoteCopied(cycle.mirror, removed=tuple(portion)))
 
 
 def _without_reports(settings: Mapping[str, str]) -> dict[str, str]:
@@ -118,7 +112,7 @@ def _without_reports(settings: Mapping[str, str]) -> dict[str, str]:
     return {key: value for key, value in settings.items() if key not in subscription.REPORTED}
 
 
-async def _selected(now: Round, resource_type: int, local: Mapping[str, object]) -> list[str]:
+async def _selected(now: SyncCycle, resource_type: int, local: Mapping[str, object]) -> list[str]:
     """Return the sorted ids of the selected groups that may have settings of this resource type in either cluster.
 
     A group can have settings before it exists. `local` has the resources of this cluster.
@@ -127,7 +121,7 @@ async def _selected(now: Round, resource_type: int, local: Mapping[str, object])
     return sorted(filter(now.selects, {*local, *(await now.groups() if listed is None else listed)} - {""}))  # "" has no settings
 
 
-async def _listed(now: Round, resource_type: int) -> list[str] | None:
+async def _listed(now: SyncCycle, resource_type: int) -> list[str] | None:
     """Return the names of the source's resources of this type, or None if it does not list them for the mirror's user."""
     if not await now.source.offers(ApiKey.LIST_CONFIG_RESOURCES, 1):
         return None
@@ -140,7 +134,7 @@ async def _listed(now: Round, resource_type: int) -> list[str] | None:
     return [resource.resource_name for resource in response.config_resources]
 
 
-async def _own_settings(now: Round, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> Settings:
+async def _own_settings(now: SyncCycle, resource_type: int, names: Sequence[str], keys: Sequence[str] | None = None) -> Settings:
     """Return the explicit settings of these resources at the source, by name.
 
     Defaults are left out, and so are the resources of groups that the mirror's user may not describe.
@@ -156,7 +150,7 @@ async def _own_settings(now: Round, resource_type: int, names: Sequence[str], ke
     return settings
 
 
-async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mapping[str, Mapping[str, str]]) -> None:
+async def _follow(now: SyncCycle, kind: ResourceKind, theirs: Settings, ours: Mapping[str, Mapping[str, str]]) -> None:
     """Make this cluster's resources of one kind (`ours`) equal to the source's (`theirs`) with AlterConfigs.
 
     A resource without settings counts as missing. A resource that this cluster refuses is reported as a difference.
@@ -192,6 +186,6 @@ async def _follow(now: Round, kind: ResourceKind, theirs: Settings, ours: Mappin
     wanted = by_key(theirs)
     existing = by_key(ours)
     for portion in split_keys([key for key in wanted if key not in existing and key not in now.image.copied]):
-        for key in await alter(portion, validate_only=True):  # each round would claim and release it
+        for key in await alter(portion, validate_only=True):  # each cycle would claim and release it
             del wanted[key]
     await reconcile_resources(now, wanted, existing, write)

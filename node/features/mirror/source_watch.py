@@ -14,8 +14,8 @@ from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.pairs import FormerSource, Pairing, SourceWatchReport
 
 from ..feature import NodeParts
+from .cycle import CopiedEnds, SyncCycle
 from .pairing import exchange_roles
-from .round import CopiedEnds, Round
 from .source import Dialer, SourceCluster, SourceError, SourceReplaced
 from .stragglers import find_members, find_surplus, promoted_topics
 
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 ROLES_INTERVAL_S = 1.0  # an old primary that returns accepts records for about so long
 STRAGGLERS_INTERVAL_S = 5.0
-ROUND_TIMEOUT_S = 15.0
+CYCLE_TIMEOUT_S = 15.0
 QUESTION_TIMEOUT_S = 8.0
 GROUPS_MAX = 100  # in a report
 FAILURES = (SourceError, ClusterError, PeerGone, TimeoutError)
@@ -51,12 +51,12 @@ class SourceWatch:
         """The last findings, or None if another node is the controller."""
         return self._report if self._parts.is_controller() else None
 
-    async def ask[T](self, question: Callable[[Round], Awaitable[T]]) -> T:
+    async def ask[T](self, question: Callable[[SyncCycle], Awaitable[T]]) -> T:
         """Answer an operator's question about the source over new connections. Raises ClusterError if the source fails."""
         with closing(SourceCluster(self._config, self._dialer)) as source:
             try:
                 async with asyncio.timeout(QUESTION_TIMEOUT_S):
-                    return await question(self._new_round(source))
+                    return await question(self._new_cycle(source))
             except FAILURES as error:
                 reason = f"the source of mirror {self._name}: {str(error) or 'no response in time'}"
                 raise ClusterError(ErrorCode.broker_not_available, reason) from error
@@ -65,13 +65,13 @@ class SourceWatch:
         """Exchange roles with a standby's primary at intervals, until cancelled."""
         is_first = True
 
-        async def exchange(sync_round: Round) -> None:
+        async def exchange(cycle: SyncCycle) -> None:
             nonlocal is_first
-            if is_superseded(sync_round.image, self._name):
+            if is_superseded(cycle.image, self._name):
                 self._report = replace(self._report, pairing=None)
                 return
             former = self._report.former_source
-            self._note_pairing(await exchange_roles(sync_round, former.surplus if former else None, is_first=is_first))
+            self._note_pairing(await exchange_roles(cycle, former.surplus if former else None, is_first=is_first))
             is_first = False
 
         def on_failure(error: Exception) -> None:
@@ -90,15 +90,15 @@ class SourceWatch:
         A source that does not respond keeps its last surplus, because those records are still missing here.
         """
 
-        async def look(sync_round: Round) -> None:
-            promoted = await promoted_topics(sync_round)
+        async def look(cycle: SyncCycle) -> None:
+            promoted = await promoted_topics(cycle)
             former = replace(
                 self._report.former_source or FormerSource(),
-                surplus=await find_surplus(sync_round, promoted.forks),
+                surplus=await find_surplus(cycle, promoted.forks),
                 has_taken_back=promoted.are_taken_back,
             )
             self._report = replace(self._report, former_source=former)
-            groups = sorted(await find_members(sync_round, promoted.forks))[:GROUPS_MAX]
+            groups = sorted(await find_members(cycle, promoted.forks))[:GROUPS_MAX]
             self._report = replace(self._report, former_source=replace(former, groups=groups))
 
         def on_failure(error: Exception) -> None:
@@ -109,15 +109,15 @@ class SourceWatch:
             await self._repeat(look, STRAGGLERS_INTERVAL_S, on_failure)
 
     async def _repeat(
-        self, step: Callable[[Round], Awaitable[None]], interval_s: float, on_failure: Callable[[Exception], None]
+        self, step: Callable[[SyncCycle], Awaitable[None]], interval_s: float, on_failure: Callable[[Exception], None]
     ) -> None:
         """Run a step at intervals while this node is the controller."""
         with closing(SourceCluster(self._config, self._dialer)) as source:
             while True:
                 try:
                     if self._parts.is_controller():
-                        async with asyncio.timeout(ROUND_TIMEOUT_S):
-                            await step(self._new_round(source))
+                        async with asyncio.timeout(CYCLE_TIMEOUT_S):
+                            await step(self._new_cycle(source))
                     else:
                         source.close()
                         self._report = SourceWatchReport()
@@ -128,8 +128,8 @@ class SourceWatch:
                     on_failure(error)
                 await sleep(interval_s)
 
-    def _new_round(self, source: SourceCluster) -> Round:
-        return Round(self._name, self._config, self._parts, source, self._ends)
+    def _new_cycle(self, source: SourceCluster) -> SyncCycle:
+        return SyncCycle(self._name, self._config, self._parts, source, self._ends)
 
     def _note_pairing(self, pairing: Pairing) -> None:
         old = self._report.pairing

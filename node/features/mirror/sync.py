@@ -18,13 +18,13 @@ from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome, Stat
 from ..feature import NodeParts
 from .acls import copy_acls
 from .cut_follower import CutFollower
+from .cycle import CopiedEnds, SyncCycle
 from .led import MISSING_RECORDS_GRACE_S
 from .offsets import ConsumerOffsets, SharePositions
 from .omissions import OmissionFinder
 from .pinning import SourcePin
 from .quotas import copy_quotas
 from .resources import copy_group_settings, copy_subscriptions, copy_tenants
-from .round import CopiedEnds, Round
 from .source import Dialer, SourceCluster, SourceUnrecognized
 from .topics import copy_topics
 from .users import compare_users
@@ -39,7 +39,7 @@ class SyncStep(NamedTuple):
 
     subject: str  # names the state in messages about problems
     is_selected: bool  # the mirror's settings include this state
-    copy: Callable[[Round], Awaitable[None]]
+    copy: Callable[[SyncCycle], Awaitable[None]]
     is_on_each_node: bool = False  # otherwise it runs only on the controller's node
 
 
@@ -77,27 +77,27 @@ class Sync:
             shares.SUBSCRIPTION_STATE: SyncStep("the subscriptions", has_groups, copy_subscriptions),
             tenants.TENANT_STATE: SyncStep("the tenants", config.rules, copy_tenants),
         }
-        self.problems: list[str] = []  # of the last round
-        self.source_change: str | None = None  # why the last round took the source for another cluster
-        self._changed_at: float | None = None  # since when each round has done so
-        # From the last round without a problem; other rounds may have missed parts of the source.
+        self.problems: list[str] = []  # of the last cycle
+        self.source_change: str | None = None  # why the last cycle took the source for another cluster
+        self._changed_at: float | None = None  # since when each cycle has done so
+        # From the last cycle without a problem; other cycles may have missed parts of the source.
         self.differences: list[str] = []
         self.omissions: list[str] = []
         self.kept_settings: list[str] = []
         self.metadata_differences = 0
-        self.synced_at: float | None = None  # when that round began
-        self.positions_at: float | None = None  # when the group positions were read that were copied by the end of that round
+        self.synced_at: float | None = None  # when that cycle began
+        self.positions_at: float | None = None  # when the group positions were read that were copied by the end of that cycle
 
     async def run(self) -> None:
-        """Run rounds of the sync, with a pause of the configured interval between them, until cancelled."""
+        """Run cycles of the sync, with a pause of the configured interval between them, until cancelled."""
         with closing(self._source):
             while True:
-                self._conclude(await self._round())
+                self._conclude(await self._run_cycle())
                 await sleep(self._config.sync_interval_ms / 1000)
 
-    async def _round(self) -> Round:
-        """Run each selected step that is this node's job once, and return the round with its problems and differences."""
-        sync_round = Round(self._name, self._config, self._parts, self._source, self._ends)
+    async def _run_cycle(self) -> SyncCycle:
+        """Run each selected step that is this node's job once, and return the cycle with its problems and differences."""
+        cycle = SyncCycle(self._name, self._config, self._parts, self._source, self._ends)
         is_controller = self._parts.is_controller()
         steps = [
             SyncStep("the source", True, self._refresh_pin),
@@ -106,47 +106,47 @@ class Sync:
             SyncStep("what is not copied", True, self._omission_finder.find),
         ]
         for step in (step for step in steps if step.is_selected and (step.is_on_each_node or is_controller)):
-            known_differences = len(sync_round.differences)
-            with sync_round.recording_problems(step.subject):
-                await step.copy(sync_round)
+            known_differences = len(cycle.differences)
+            with cycle.recording_problems(step.subject):
+                await step.copy(cycle)
             if not step.is_on_each_node:
-                sync_round.metadata_differences += len(sync_round.differences) - known_differences
-            if sync_round.source_change:
+                cycle.metadata_differences += len(cycle.differences) - known_differences
+            if cycle.source_change:
                 self._source.close()
-            if sync_round.problems and not self._source.is_connected:  # each further step would wait for its timeout
+            if cycle.problems and not self._source.is_connected:  # each further step would wait for its timeout
                 break
-        return sync_round
+        return cycle
 
-    async def _refresh_pin(self, _sync_round: Round) -> None:
+    async def _refresh_pin(self, _cycle: SyncCycle) -> None:
         await self._source.topics(())  # finds a broker that responds
         await self._pin.refresh(self._source.send_to_contact)
 
-    def _note_source_change(self, last_round: Round) -> None:
+    def _note_source_change(self, last_cycle: SyncCycle) -> None:
         """Publish that the source is another cluster, unless its broker may only be starting."""
-        error = last_round.source_change
+        error = last_cycle.source_change
         if error is None:
             self.source_change = self._changed_at = None
             return
         if self._changed_at is None:
-            self._changed_at = last_round.began_at
-        if not isinstance(error, SourceUnrecognized) or last_round.began_at - self._changed_at >= MISSING_RECORDS_GRACE_S:
+            self._changed_at = last_cycle.began_at
+        if not isinstance(error, SourceUnrecognized) or last_cycle.began_at - self._changed_at >= MISSING_RECORDS_GRACE_S:
             self.source_change = str(error)
 
-    def _conclude(self, last_round: Round) -> None:
-        """Publish a finished round's results, and log its new problems. After a problem, switch to another source broker."""
-        for problem in sorted(set(last_round.problems) - set(self.problems)):
+    def _conclude(self, last_cycle: SyncCycle) -> None:
+        """Publish a finished cycle's results, and log its new problems. After a problem, switch to another source broker."""
+        for problem in sorted(set(last_cycle.problems) - set(self.problems)):
             logger.warning("mirror %s: %s", self._name, problem)
-        self.problems = last_round.problems
-        self._note_source_change(last_round)
+        self.problems = last_cycle.problems
+        self._note_source_change(last_cycle)
         if self.problems:
             self._source.distrust_contact()
             return
-        self.synced_at = last_round.began_at
-        self.differences = self._limited(last_round.differences)
-        self.omissions = self._limited(last_round.omissions)
-        self.kept_settings = self._limited(last_round.kept_settings)
-        self.metadata_differences = last_round.metadata_differences
-        times = [copier.read_at for copier in self._positions] if self._config.groups_pattern else [last_round.began_at]
+        self.synced_at = last_cycle.began_at
+        self.differences = self._limited(last_cycle.differences)
+        self.omissions = self._limited(last_cycle.omissions)
+        self.kept_settings = self._limited(last_cycle.kept_settings)
+        self.metadata_differences = last_cycle.metadata_differences
+        times = [copier.read_at for copier in self._positions] if self._config.groups_pattern else [last_cycle.began_at]
         self.positions_at = None if None in times else min(read_at for read_at in times if read_at is not None)
 
     def _limited(self, findings: list[str]) -> list[str]:

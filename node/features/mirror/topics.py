@@ -25,8 +25,8 @@ from quorumlog.wire.lineage import Fork
 from quorumlog.wire.reports import LINEAGE, forks_in, text_in
 
 from .acls import adopt_old_grants
+from .cycle import RESOURCES_AT_ONCE, SyncCycle
 from .inheritance import Inheritance, read_static_defaults
-from .round import RESOURCES_AT_ONCE, Round
 from .source import SourceError, check
 
 TOPIC = 2  # the resource type in DescribeConfigs
@@ -34,31 +34,27 @@ DEFERRED = tuple(setting.name for setting in tiering.SETTINGS)
 SWITCHED_OFF = needed_settings(MIRRORS)  # the controller sets these on a topic that it creates for a mirror
 
 
-async def copy_topics(sync_round: Round) -> None:
+async def copy_topics(cycle: SyncCycle) -> None:
     """Create or update each mirrored topic here with the source's partition count, settings and lineage."""
-    named = sorted({*sync_round.config.named_topics, *sync_round.topics()})
-    topics = await (sync_round.source_topics() if sync_round.config.topics_pattern else sync_round.source.topics(named))
+    named = sorted({*cycle.config.named_topics, *cycle.topics()})
+    topics = await (cycle.source_topics() if cycle.config.topics_pattern else cycle.source.topics(named))
     names = sorted(
-        topic
-        for topic in {*named, *sync_round.config.select_topics(topics)}
-        if state_of(sync_round.image, sync_round.mirror, topic) == RUNNING
+        topic for topic in {*named, *cycle.config.select_topics(topics)} if state_of(cycle.image, cycle.mirror, topic) == RUNNING
     )
     if not names:
         return
-    static_defaults = await read_static_defaults(sync_round.parts)
-    inheritance = Inheritance(sync_round.image, static_defaults)
+    static_defaults = await read_static_defaults(cycle.parts)
+    inheritance = Inheritance(cycle.image, static_defaults)
     for start in range(0, len(names), RESOURCES_AT_ONCE):
         part = names[start : start + RESOURCES_AT_ONCE]
-        settings = await sync_round.settings(
-            TOPIC, [name for name in part if name in topics], [*FOLLOWED, *DEFERRED, LINEAGE.name]
-        )
+        settings = await cycle.settings(TOPIC, [name for name in part if name in topics], [*FOLLOWED, *DEFERRED, LINEAGE.name])
         for name in part:
-            with sync_round.recording_problems(f"topic {name}"):
-                await _copy_topic(sync_round, name, topics.get(name), settings.get(name), inheritance)
-    sync_round.kept_settings = inheritance.kept_settings()
+            with cycle.recording_problems(f"topic {name}"):
+                await _copy_topic(cycle, name, topics.get(name), settings.get(name), inheritance)
+    cycle.kept_settings = inheritance.kept_settings()
 
 
-async def _copy_topic(now: Round, name: str, topic: Struct | None, settings: Struct | None, inheritance: Inheritance) -> None:
+async def _copy_topic(now: SyncCycle, name: str, topic: Struct | None, settings: Struct | None, inheritance: Inheritance) -> None:
     """Create or update one topic from the source's metadata and settings. Raises SourceError if it cannot be mirrored."""
     if topic is None or settings is None or topic.error_code == ErrorCode.unknown_topic_or_partition:
         remedy = ". If it was dropped on purpose, delete it here too" if name in now.image.mirrored else ""
@@ -96,20 +92,20 @@ def _has_kafkas_retention(settings: Struct) -> bool:
     )
 
 
-def _switched_off(sync_round: Round, topic: str) -> dict[str, str]:
+def _switched_off(cycle: SyncCycle, topic: str) -> dict[str, str]:
     """Return the settings by which the controller has switched features off for the topic, or will do so when it creates it."""
-    if topic not in sync_round.image.topics:
+    if topic not in cycle.image.topics:
         return SWITCHED_OFF
-    own: Mapping[str, str] = sync_round.image.topic_configs.get(topic, {})
+    own: Mapping[str, str] = cycle.image.topic_configs.get(topic, {})
     return {key: value for key, value in SWITCHED_OFF.items() if own.get(key) == value}
 
 
-def _deferred(sync_round: Round, topic: str, values: Mapping[str, str]) -> tuple[DeferredSetting, ...]:
+def _deferred(cycle: SyncCycle, topic: str, values: Mapping[str, str]) -> tuple[DeferredSetting, ...]:
     """Return the settings of tiered storage that a standby gives the topic when it takes over."""
-    if not sync_round.config.standby or values.get(tiering.REMOTE_ENABLE, "").lower() != "true":
+    if not cycle.config.standby or values.get(tiering.REMOTE_ENABLE, "").lower() != "true":
         return ()
-    if sync_round.parts.config.broker_defaults.get(tiering.REMOTE_SYSTEM_ENABLE) != "true":
-        sync_round.differences.append(f"topic {topic} is tiered, and this cluster has no object store: set remote_storage_url")
+    if cycle.parts.config.broker_defaults.get(tiering.REMOTE_SYSTEM_ENABLE) != "true":
+        cycle.differences.append(f"topic {topic} is tiered, and this cluster has no object store: set remote_storage_url")
     return tuple(DeferredSetting(key, values[key]) for key in DEFERRED if key in values)
 
 
@@ -121,7 +117,7 @@ def forks_of(values: Mapping[str, str | None]) -> tuple[Fork, ...]:
         raise SourceError(f"its lineage cannot be read: {error}") from error
 
 
-async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[str, str]:
+async def _followed(now: SyncCycle, topic: str, values: Mapping[str, str]) -> dict[str, str]:
     """Return the settings that the mirrored topic gets here, derived from the source's values.
 
     A setting that cannot be copied is reported and left out, so that the records are still copied.
@@ -141,7 +137,7 @@ async def _followed(now: Round, topic: str, values: Mapping[str, str]) -> dict[s
     return configs
 
 
-async def _copied_steps(now: Round, topic: str, steps: tuple[Step, ...]) -> tuple[Step, ...]:
+async def _copied_steps(now: SyncCycle, topic: str, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Return the source's steps of growth in order, with their end offsets limited to what is copied here.
 
     After a failover, groups would otherwise wait for records that are lost.

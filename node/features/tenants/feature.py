@@ -3,8 +3,8 @@
     each second: measure the replicas here -> exchange the figures through one node -> the room that is left
     each batch:  take its bytes, times its replicas, from that room
 
-A round is skipped if nothing has changed.
-Nodes do not wait for each other, so a tenant can exceed its limit by what it sends to the others within about two rounds.
+A cycle is skipped if nothing has changed.
+Nodes do not wait for each other, so a tenant can exceed its limit by what it sends to the others within about two cycles.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ from ..feature import NodeFeature, NodeParts
 from .other_nodes import OtherNodes, Sizes
 
 METHOD = "ExchangeStoredBytes"
-ROUND_S = 1.0
+CYCLE_S = 1.0
 CALL_TIMEOUT_S = 0.5
 IDLE_S = 3600.0
 # Up to this multiple of the limit, a cancellation is accepted even if it finds no record, or has a replacement.
@@ -58,7 +58,7 @@ class TenantStorage(NodeFeature, WriteStep):
     )
 
     def __init__(self, parts: NodeParts) -> None:
-        self.usage: dict[str, Usage] = {}  # by tenant, from the last round
+        self.usage: dict[str, Usage] = {}  # by tenant, from the last cycle
         self.refused = Counter[str]()  # by tenant: batches refused at the limit
         self._taken = Counter[str]()  # by tenant: accepted here, times the replicas, and not in `usage` yet
         self._on_disk: Sizes = {}  # of this node, as last measured
@@ -161,8 +161,8 @@ class TenantStorage(NodeFeature, WriteStep):
         while True:
             self._changed.clear()
             if (self._tenants.by_name or self.usage) and self._take_changes():
-                await self._round()
-            await wait_at_most(self._changed, ROUND_S if self._tenants.by_name else IDLE_S)
+                await self._cycle()
+            await wait_at_most(self._changed, CYCLE_S if self._tenants.by_name else IDLE_S)
 
     def _take_changes(self) -> bool:
         """Return whether the tenants' usage may have changed since the last call, and consume the pending changes."""
@@ -173,15 +173,15 @@ class TenantStorage(NodeFeature, WriteStep):
             self._schedule.postpone(partition)
         return is_outdated
 
-    async def _round(self) -> None:
+    async def _cycle(self) -> None:
         """Measure the local replicas, exchange the figures with other nodes, and recompute each tenant's usage."""
         tenants = self._tenants
         measured = self._taken.copy()
         self._on_disk = await self._measure(tenants)
         image = self._cluster.image
-        self._others.begin_round(image)
+        self._others.begin_cycle(image)
         await asyncio.gather(*map(self._exchange, self._others.partners))
-        self._others.end_round()
+        self._others.end_cycle()
         self._own_usage = usage_of(image, tenants, self._on_disk)
         self._update_usage()
         self._taken -= measured
@@ -226,7 +226,7 @@ class TenantStorage(NodeFeature, WriteStep):
 
     async def _on_call(self, source: NodeId, request: bytes) -> bytes:
         self._note(source, request)
-        if not self._taken:  # otherwise, the copies of those batches could count twice until the next round
+        if not self._taken:  # otherwise, the copies of those batches could count twice until the next cycle
             self._update_usage()
         return self._message_for(source)
 
@@ -242,7 +242,7 @@ class TenantStorage(NodeFeature, WriteStep):
         """Record the stored bytes per tenant from another node's message."""
         message = parsed(pb.StoredBytes, data)
         rest = _sizes_in(message.rest) if message.HasField("rest") else None
-        # The next round also corrects a figure that arrived late.
+        # The next cycle also corrects a figure that arrived late.
         self._is_outdated |= self._others.note(node_id, _sizes_in(message), rest)
 
 

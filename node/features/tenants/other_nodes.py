@@ -33,8 +33,8 @@ class OtherNodes:
         self._received: dict[NodeId, Sizes] = {}  # by node: the last figures of its own disk
         self._summed: dict[NodeId, Sizes] | None = None  # the parts of `total`; None unless it is this node's own, complete sum
 
-    def begin_round(self, image: Image) -> None:
-        """Choose the partners of a round. A collector leaves the nodes that are no longer live out of its sum."""
+    def begin_cycle(self, image: Image) -> None:
+        """Choose the nodes with which to exchange figures in this cycle. A collector sums only those of live nodes."""
         collector = collector_of(image)
         if collector != self._collector:
             self._summed = None
@@ -45,7 +45,7 @@ class OtherNodes:
         if self._summed is not None:
             self._add_up()
 
-    def end_round(self) -> None:
+    def end_cycle(self) -> None:
         """Add up the partners' figures, unless the collector does that. The last figure of a silent partner stays."""
         if self._collector in (None, self._node_id):
             self._add_up()
@@ -64,7 +64,7 @@ class OtherNodes:
         return Counter(self.total) - Counter(self._summed.get(node_id, {}))
 
     def note(self, node_id: NodeId, own: Sizes, rest: Sizes | None) -> bool:
-        """Record the figures in another node's message. Return whether another round is needed."""
+        """Record the figures in another node's message. Return whether another cycle is needed."""
         has_changed = own != self._received.get(node_id)
         self._received[node_id] = own
         if has_changed and self._summed is not None and node_id in self._summed:

@@ -33,8 +33,8 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         self.led = led
         self._store = shared.bucket.store
         self._on_end = on_end
-        self._round_s = shared.config.remote_orphan_check_interval_ms / 1000
-        self._next_at = self._clock.now() + self._round_s
+        self._cycle_s = shared.config.remote_orphan_check_interval_ms / 1000
+        self._next_at = self._clock.now() + self._cycle_s
         self._turns_from_ms = self._clock.wall_ms()
         self._request = led.partition.config.quorumlog_scrub_request  # the last request that it has begun or need not run
         self._left: dict[str, int] = {}  # the keys to read, with their sizes
@@ -50,7 +50,7 @@ class BackupScrub(MaintenanceJob, PartitionTask):
 
     @property
     def left_bytes(self) -> int:
-        """The bytes of the objects that the current round has yet to read."""
+        """The bytes of the objects that the current cycle has yet to read."""
         return sum(self._left.values())
 
     @property
@@ -62,7 +62,7 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         return 0.0 if self._has_work else self._next_at
 
     async def step(self) -> None:
-        """Verify the next object of the current round, or begin a new round."""
+        """Verify the next object of the current cycle, or begin a new cycle."""
         if not self._left:
             await self._choose()
             return
@@ -78,7 +78,7 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         await self._shared.rest_after_scrubbing(objects=1, size=self._left.pop(key))
 
     async def _choose(self) -> None:
-        """Select the objects for a round: all after an operator's request, otherwise those that are due or not in the listing."""
+        """Select the objects for a cycle: all after an operator's request, otherwise those that are due or not in the listing."""
         partition = self.partition
         keys = self.led.keys
         to_ms = self._clock.wall_ms()
@@ -92,5 +92,5 @@ class BackupScrub(MaintenanceJob, PartitionTask):
         interval_ms = 1000 * self._shared.config.remote_scrub_interval_s
         is_due = partial(is_scrub_due, from_ms=self._turns_from_ms, to_ms=to_ms, interval_ms=interval_ms)
         self._left = {key: sizes.get(key, 0) for key in keys if is_requested or key not in sizes or is_due(crc32c(key.encode()))}
-        self._next_at = self._clock.now() + self._round_s
+        self._next_at = self._clock.now() + self._cycle_s
         self._turns_from_ms = to_ms

@@ -100,7 +100,7 @@ class Backups:
 
     @property
     def lag_s(self) -> float:
-        """The time for which the oldest round of backups, or the upload of the metadata, has been running or failing."""
+        """The time for which the oldest cycle of backups, or the upload of the metadata, has been running or failing."""
         now = self._clock.now()
         begin_times = [self._image_begun_at, *(queue.begun_at for queue in self._queues.values())]
         return max((now - begun_at for begun_at in begin_times if begun_at is not None), default=0.0)
@@ -162,9 +162,9 @@ class Backups:
         await map_concurrently(read, [led for led in self.led if led.saved is None])
 
     async def _run(self, queue: BackupQueue) -> None:
-        """Back up the partitions of one queue in rounds: at each interval, and earlier if a partition is urgent.
+        """Back up the partitions of one queue in cycles: at each interval, and earlier if a partition is urgent.
 
-        A backup that fails is tried again in the next round, and does not hold up the others.
+        A backup that fails is tried again in the next cycle, and does not hold up the others.
         """
         due_at = 0.0
         while True:

@@ -36,7 +36,7 @@ class BackupQueue:
     leaders: dict[LedBackup, None] = field(default_factory=dict)
     has_urgent: bool = False  # a partition does not wait for the interval
     upload_requested: asyncio.Event = field(default_factory=asyncio.Event)  # wakes the queue's task
-    begun_at: float | None = None  # of a round that has not succeeded yet
+    begun_at: float | None = None  # of a cycle that has not succeeded yet
 
 
 class LedBackup(PartitionTask):

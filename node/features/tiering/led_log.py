@@ -38,7 +38,7 @@ OBJECTS_AT_ONCE = 4  # of one partition, for one manifest
 class LedLog(PartitionTask):
     """The leader's task for one tiered partition: it uploads new records, and applies retention to the remote log.
 
-    The node's tiering runs `run_upload_round` when it `is_due`, one call at a time, and its `maintenance_jobs` beside that.
+    The node's tiering runs `run_upload_cycle` when it `is_due`, one call at a time, and its `maintenance_jobs` beside that.
     """
 
     def __init__(self, partition: Partition, shared: TieringContext, on_end: Callable[[LedLog], None]) -> None:
@@ -127,7 +127,7 @@ class LedLog(PartitionTask):
         return self._committed.age_s(self._tier.upload_offset, now)
 
     def is_due(self, now: float) -> bool:
-        """Return whether `run_upload_round` should run now, for an upload, for retention or to update the manifest.
+        """Return whether `run_upload_cycle` should run now, for an upload, for retention or to update the manifest.
 
         A call also updates the backlogs, and begins to load the manifest if necessary.
         """
@@ -206,7 +206,7 @@ class LedLog(PartitionTask):
 
     # --- the work
 
-    async def run_upload_round(self) -> None:
+    async def run_upload_cycle(self) -> None:
         """Apply retention, and upload the records that are due. After a failure, the partition pauses with a backoff."""
         shared = self._shared
         self._is_working = True

@@ -48,14 +48,14 @@ class ObjectScrub(MaintenanceJob):
         super().__init__(manifest_store.partition, shared)
         self._manifest_store = manifest_store
         self._store = shared.bucket.store
-        self._round_ms = shared.config.remote_orphan_check_interval_ms
+        self._cycle_ms = shared.config.remote_orphan_check_interval_ms
         self._stored: ScrubFindings | None = None  # as last read or stored; None until those of the previous leader are read
         self._request_met = 0
         self._lost = OffsetRanges()
         self.suspected = OffsetRanges()
         self._pass: ScrubPass | None = None
-        self._next_at = self._clock.now() + self._round_ms / 1000
-        self._turns_from_ms = self._clock.wall_ms() - self._round_ms  # the previous leader may have missed its last round
+        self._next_at = self._clock.now() + self._cycle_ms / 1000
+        self._turns_from_ms = self._clock.wall_ms() - self._cycle_ms  # the previous leader may have missed its last cycle
         self.cause = ""  # of a loss
         self.damaged = 0  # objects, since the last request
 
@@ -144,7 +144,7 @@ class ObjectScrub(MaintenanceJob):
         end = self._manifest_store.recorded.end_offset
         from_ms = self._turns_from_ms
         to_ms = self._clock.wall_ms()
-        self._next_at = self._clock.now() + self._round_ms / 1000
+        self._next_at = self._clock.now() + self._cycle_ms / 1000
         self._turns_from_ms = to_ms
         if request:
             self.damaged = 0

@@ -236,7 +236,7 @@ class Tiering:
                 self._changes.note(partition)
 
     def _check(self, log: LedLog) -> None:
-        """Queue a partition for `LedLog.run_upload_round` if it is due."""
+        """Queue a partition for `LedLog.run_upload_cycle` if it is due."""
         if self.led.get(log.partition) is log and log.is_due(self._clock.now()) and log not in self._working:
             self._due[log] = None
 
@@ -248,7 +248,7 @@ class Tiering:
             if self._working and size + sum(reserved for _, reserved in self._working.values()) > UPLOAD_BYTES_MAX:
                 return
             del self._due[log]
-            task = self._tasks.spawn(log.run_upload_round(), f"tiering of {log.partition.tp}")
+            task = self._tasks.spawn(log.run_upload_cycle(), f"tiering of {log.partition.tp}")
             task.add_done_callback(partial(self._on_work_done, log, log.partition.tier.upload_offset))
             self._working[log] = task, size
 

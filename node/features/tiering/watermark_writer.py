@@ -8,7 +8,7 @@ Example, for the partition orders-0 and two shards of `__transaction_state`:
   2. The node confirms that it still leads. So its log has all records of the transactions that were decided below (40, 17).
   3. The high watermark of orders-0 is 900, but a transaction is open from offset 880 on: a marker may still be on its way.
   4. The marker is committed at offset 905. At the next check the high watermark is 906, which becomes the end of the goal.
-  5. The uploads reach 906. The next round stores (40, 17) for orders-0, with the time of step 2.
+  5. The uploads reach 906. The next cycle stores (40, 17) for orders-0, with the time of step 2.
 """
 
 import asyncio
@@ -54,7 +54,7 @@ class WatermarkWriter:
         # Each with the upload watermark and the time that count when it is reached.
         self._goals: dict[Upload, tuple[UploadGoal, Decisions, int]] = {}
         self._outdated: set[Upload] = set()  # their upload watermarks need a new time, even without a new decision
-        self._mirrored: set[str] = set()  # the topics that were mirrored at the last round
+        self._mirrored: set[str] = set()  # the topics that were mirrored at the last cycle
         self._lock = asyncio.Lock()
 
     async def run(self) -> None:

@@ -1,6 +1,6 @@
 """Watches the partitions that this node leads, and reports slow nodes to the controller.
 
-SlowNodes._watch -> SlowNodeDetector.on_round -> ControllerClient.request -> Probations.report
+SlowNodes._watch -> SlowNodeDetector.on_tick -> ControllerClient.request -> Probations.report
 """
 
 import asyncio
@@ -23,11 +23,11 @@ from ...tasks import Tasks
 from ..effects import AppendedBatches, PartitionListener
 from ..leader_side import LeaderSide
 from .cpu_waits import CpuWaits
-from .slow_node_detector import LATE_ROUNDS, SlowNodeDetector
+from .slow_node_detector import LATE_TICKS, SlowNodeDetector
 
 logger = logging.getLogger(__name__)
 
-SAMPLES_PER_ROUND_MAX = 16
+SAMPLES_PER_TICK_MAX = 16
 REPORT_TIMEOUT_S = 0.3  # short, because the slow node may be the controller, and about to be replaced
 REPORT_INTERVAL_S = 0.25
 
@@ -35,7 +35,7 @@ REPORT_INTERVAL_S = 0.25
 class SlowNodes(PartitionListener):
     """The task that runs the slow-node detector on this leader, and reports its findings to the controller.
 
-    It runs rounds only while records are written or awaited, and wakes for every second one while all is calm.
+    It runs ticks only while records are written or awaited, and wakes for every second one while all is calm.
     The node owns it.
     """
 
@@ -62,9 +62,9 @@ class SlowNodes(PartitionListener):
         self._clock = clock
         self._cpu_waited_s = cpu_waited_s
         self._tasks = tasks
-        self._round_s = delay_max_s / LATE_ROUNDS
-        self._delays = SlowNodeDetector(node_id, round_s=self._round_s, is_measured_outside_isr=self._is_measured_outside_isr)
-        self._written: dict[tuple[NodeId, ...], Partition] = {}  # in this round: one for each list of replicas
+        self._tick_s = delay_max_s / LATE_TICKS
+        self._delays = SlowNodeDetector(node_id, tick_s=self._tick_s, is_measured_outside_isr=self._is_measured_outside_isr)
+        self._written: dict[tuple[NodeId, ...], Partition] = {}  # in this tick: one for each list of replicas
         self._watching: asyncio.Task[None] | None = None
         self._next_report_at: dict[NodeId, float] = {}
         session.has_cpu = CpuWaits(clock.now, cpu_waited_s).were_short
@@ -78,21 +78,21 @@ class SlowNodes(PartitionListener):
     async def _watch(self) -> None:
         now, waited_s = self._clock.now(), self._cpu_waited_s() or 0.0
         while self._written or not self._delays.is_at_rest:
-            skipped_s = self._round_s if self._delays.is_calm else 0.0
-            await sleep(skipped_s + self._round_s)
+            skipped_s = self._tick_s if self._delays.is_calm else 0.0
+            await sleep(skipped_s + self._tick_s)
             if skipped_s:
-                self._delays.skip_round()
+                self._delays.skip_tick()
             began, waited_before_s = now + skipped_s, waited_s
             now, waited_s = self._clock.now(), self._cpu_waited_s() or waited_s
-            self._end_round(now, took_s=max(self._round_s, now - began), waited_s=waited_s - waited_before_s)
+            self._end_tick(now, took_s=max(self._tick_s, now - began), waited_s=waited_s - waited_before_s)
         self._watching = None
 
-    def _end_round(self, now: float, *, took_s: float, waited_s: float) -> None:
-        written = list(islice(self._written.values(), SAMPLES_PER_ROUND_MAX))
+    def _end_tick(self, now: float, *, took_s: float, waited_s: float) -> None:
+        written = list(islice(self._written.values(), SAMPLES_PER_TICK_MAX))
         self._written.clear()
         sent_bytes = self._leader_side.take_sent_bytes()
         led_count = self._leader_side.led_count
-        slow = self._delays.on_round(written, sent_bytes, took_s=took_s, waited_s=waited_s, led_count=led_count)
+        slow = self._delays.on_tick(written, sent_bytes, took_s=took_s, waited_s=waited_s, led_count=led_count)
         for node_id, evidence in slow.items():
             if now >= self._next_report_at.get(node_id, now):
                 self._next_report_at[node_id] = now + REPORT_INTERVAL_S

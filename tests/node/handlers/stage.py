@@ -29,7 +29,7 @@ SMALL_JOURNAL = {"journal_bytes": str(1 << 20)}  # a node writes the whole file 
 class Quorum(QuorumOnLoop):
     """A Raft driver that runs on the test's own event loop.
 
-    A leader without peers has nobody to send heartbeats to, so it skips its idle rounds until the next call arrives.
+    A leader without peers has nobody to send heartbeats to, so it skips its idle cycles until the next call arrives.
     """
 
     _is_idle = False
@@ -37,10 +37,10 @@ class Quorum(QuorumOnLoop):
     def start(self) -> None:
         self.begin(copy_context())
 
-    def _round(self) -> bool:
+    def _cycle(self) -> bool:
         if self._is_idle and not (self._inbox or self._stopping):
             return False
-        if super()._round():
+        if super()._cycle():
             return True
         self._is_idle = self.status().active and not self.status().matched and self._quorum.idle_timeout_s() > 0
         return False

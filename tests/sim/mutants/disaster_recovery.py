@@ -73,11 +73,7 @@ DISASTER_RECOVERY: tuple[Mutant, ...] = (
         name="mirror-drops-tenants",
         breaks="A mirror with rules copies the tenants.",
         needs="Any mirror.",
-        edits=(
-            edit(
-                "quorumlog.node.features.mirror.resources:tenants_at_source", ("if await sync_round", "if not await sync_round")
-            ),
-        ),
+        edits=(edit("quorumlog.node.features.mirror.resources:tenants_at_source", ("if await cycle", "if not await cycle")),),
         seeds=24,
         judge="everything",
     ),

@@ -28,7 +28,7 @@ PAIRS: tuple[Mutant, ...] = (
         edits=(
             edit(
                 "quorumlog.node.features.mirror.pairing:exchange_roles",
-                ("await _adopt_role_of_source(sync_round, pairs)", "pass"),
+                ("await _adopt_role_of_source(cycle, pairs)", "pass"),
             ),
         ),
         seeds=6,

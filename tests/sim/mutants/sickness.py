@@ -35,7 +35,7 @@ SICKNESS: tuple[Mutant, ...] = (
             edit(
                 f"{DELAYS}:_Sample.age_max",
                 (" if self.majority_age is not None else self.age + 1", ""),
-                ("max(late_rounds, LATE_FACTOR * self.majority_age)", "late_rounds"),
+                ("max(late_ticks, LATE_FACTOR * self.majority_age)", "late_ticks"),
             ),
         ),
         seeds=20,
@@ -53,7 +53,7 @@ SICKNESS: tuple[Mutant, ...] = (
         name="takes-overload-for-pauses",
         breaks="Waits for a CPU are no evidence if the other nodes wait, too.",
         needs="A leader that waits long for a CPU, twice.",
-        edits=(edit(f"{DELAYS}:SlowNodeDetector.on_round", ("is_pause=took_s - waited_s", "is_pause=took_s")),),
+        edits=(edit(f"{DELAYS}:SlowNodeDetector.on_tick", ("is_pause=took_s - waited_s", "is_pause=took_s")),),
         seeds=20,
         judge="sick",
     ),

@@ -96,7 +96,7 @@ class Flow:
         self._finished += 1
 
     def on_success(self, duration_s: float = 0.0) -> None:
-        """Raise the limit after a successful request. It doubles with each round until the first overload, then grows by one."""
+        """Raise the limit after a successful request. Per round trip, it doubles until the first overload, then grows by one."""
         self._pause_count = 0
         self._has_just_failed = False
         self._is_slow = duration_s > SLOW_S

@@ -1,4 +1,4 @@
-"""Tests of the slow node detector, with replicas that fsync each record a given number of rounds late."""
+"""Tests of the slow node detector, with replicas that fsync each record a given number of ticks late."""
 
 from math import inf
 from types import SimpleNamespace
@@ -8,13 +8,13 @@ import pytest
 from quorumlog.metadata.image import Evidence, Symptom
 from quorumlog.node.replication.node_health.slow_node_detector import (
     BUSY_BYTES_PER_S,
-    OVERLOAD_ROUNDS,
+    OVERLOAD_TICKS,
     SAMPLES_MAX,
     SlowNodeDetector,
 )
 from quorumlog.partitions.partition import ReplicaRole
 
-ROUND_S = 0.05
+TICK_S = 0.05
 
 
 class SlowNodeHarness:
@@ -27,29 +27,27 @@ class SlowNodeHarness:
         self.replica = SimpleNamespace(
             majority=2, replicas_with=lambda offset: [n for n, at in self.flushed.items() if at >= offset]
         )
-        self.delays = SlowNodeDetector(1, round_s=ROUND_S, is_measured_outside_isr=lambda _, node: node in on_trial)
+        self.delays = SlowNodeDetector(1, tick_s=TICK_S, is_measured_outside_isr=lambda _, node: node in on_trial)
 
     @property
     def high_watermark(self):
         return min(self.flushed[node] for node in self.isr)
 
-    def run(self, rounds, lags=(0, 0, 0), *, writes=True, bytes_per_s=0, took_s=ROUND_S, waited_s=0.0, led_count=1):
-        """Simulate `rounds` rounds with the given replica lags, and return the nodes reported as slow in each."""
+    def run(self, ticks, lags=(0, 0, 0), *, writes=True, bytes_per_s=0, took_s=TICK_S, waited_s=0.0, led_count=1):
+        """Simulate `ticks` ticks with the given replica lags, and return the nodes reported as slow in each."""
         slow_nodes = []
-        for _ in range(rounds):
+        for _ in range(ticks):
             self.log_end_offset += writes
             self.flushed = {
                 n: max(self.flushed[n], self.log_end_offset - lag) for n, lag in zip(self.replicas, lags, strict=True)
             }
             sent = dict.fromkeys((2, 3), bytes_per_s * took_s) if bytes_per_s else {}
-            self.last = self.delays.on_round(
-                [self] if writes else [], sent, took_s=took_s, waited_s=waited_s, led_count=led_count
-            )
+            self.last = self.delays.on_tick([self] if writes else [], sent, took_s=took_s, waited_s=waited_s, led_count=led_count)
             slow_nodes.append(list(self.last))
         return slow_nodes
 
 
-def test_a_follower_that_stops_is_slow_after_six_rounds_even_if_nothing_more_is_written():
+def test_a_follower_that_stops_is_slow_after_six_ticks_even_if_nothing_more_is_written():
     harness = SlowNodeHarness()
     assert harness.run(1, (0, 0, inf)) + harness.run(5, (0, 0, inf), writes=False) == 5 * [[]] + [[3]]
     assert harness.last == {3: Evidence(1, Symptom.ACKNOWLEDGMENTS, 250, 50)}
@@ -98,28 +96,28 @@ def test_thousands_of_partitions_need_more_evidence():
     assert harness.run(10, (0, 0, 9), led_count=3_000)[-1] == [3]
 
 
-def test_a_leader_whose_rounds_run_late_reports_no_follower():
+def test_a_leader_whose_ticks_run_late_reports_no_follower():
     harness = SlowNodeHarness()
     for _ in range(20):
         assert not any(harness.run(2, (0, 0, 9)) + harness.run(1, (0, 0, 9), took_s=0.3))
 
 
 def test_a_leader_that_waits_for_a_cpu_allows_longer_delays_and_still_finds_a_sick_node():
-    """A leader that waits for a CPU 75% of the time counts a replica as late after 8 rounds, and slow after 16 more."""
+    """A leader that waits for a CPU 75% of the time counts a replica as late after 8 ticks, and slow after 16 more."""
     harness, overload = SlowNodeHarness(), {"took_s": 0.0625, "waited_s": 0.046875}
     assert not any(harness.run(100, (0, 0, 8), **overload) + harness.run(1, **overload))
     assert harness.run(24, (0, 0, inf), **overload) == 23 * [[]] + [[3]]
 
 
-def test_an_overload_counts_from_its_first_rounds():
+def test_an_overload_counts_from_its_first_ticks():
     harness = SlowNodeHarness()
     assert not any(harness.run(100) + harness.run(12, (0, 0, inf), took_s=0.07, waited_s=0.055))
 
 
 def test_the_usual_limits_return_after_an_overload():
     harness = SlowNodeHarness()
-    harness.run(100, waited_s=ROUND_S)
-    harness.run(OVERLOAD_ROUNDS)
+    harness.run(100, waited_s=TICK_S)
+    harness.run(OVERLOAD_TICKS)
     assert harness.run(6, (0, 0, inf)) == 5 * [[]] + [[3]]
 
 

@@ -1,4 +1,4 @@
-"""One round of a mirror's sync: what its steps share, and the problems and differences that they find."""
+"""One cycle of a mirror's sync: what its steps share, and the problems and differences that they find."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
@@ -41,8 +41,8 @@ class SourceGroup(NamedTuple):
     state: str = ""  # empty before Kafka 2.6
 
 
-class Round:
-    """The context of one round of a mirror's sync: access to both clusters, and the problems and differences found.
+class SyncCycle:
+    """The context of one cycle of a mirror's sync: access to both clusters, and the problems and differences found.
 
     Each step of the sync gets it as a parameter. Its requests raise SourceError, ClusterError and PeerGone, which
     `recording_problems` records.
@@ -71,7 +71,7 @@ class Round:
 
     @contextmanager
     def recording_problems(self, subject: str) -> Iterator[None]:
-        """Catch a failed request in the `with` block, and record it as a problem of `subject`, so that the round continues."""
+        """Catch a failed request in the `with` block, and record it as a problem of `subject`, so that the cycle continues."""
         try:
             yield
         except (SourceError, ClusterError, PeerGone) as error:
@@ -104,19 +104,19 @@ class Round:
     # --- the source
 
     async def is_source_quorumlog(self) -> bool:
-        """Return whether the source is a cluster of quorumlog. That is requested once per round."""
+        """Return whether the source is a cluster of quorumlog. That is requested once per cycle."""
         if self._is_source_quorumlog is None:
             self._is_source_quorumlog = await is_quorumlog(self.source.send_to_contact)
         return self._is_source_quorumlog
 
     async def source_topics(self) -> dict[str, Struct]:
-        """Return the metadata of all topics that the source shows, by name. They are listed once per round."""
+        """Return the metadata of all topics that the source shows, by name. They are listed once per cycle."""
         if self._source_topics is None:
             self._source_topics = await self.source.topics(None)
         return self._source_topics
 
     async def groups(self) -> dict[str, SourceGroup]:
-        """Return the source's groups that match `groups.pattern`, by id. They are listed once per round."""
+        """Return the source's groups that match `groups.pattern`, by id. They are listed once per cycle."""
         if self._groups is None:
             await self.source.topics(())
             self._groups = {}
