@@ -6,7 +6,7 @@ import resource
 import select
 import signal
 import socket
-import time
+import threading
 from contextlib import ExitStack
 from selectors import EVENT_READ, EVENT_WRITE
 from types import SimpleNamespace
@@ -18,6 +18,7 @@ from quorumlog.host.disk import RealDisk
 from quorumlog.host.object_urls import is_url
 from quorumlog.host.ports import StorageError
 from quorumlog.host.terminal import call_later
+from tests.support.waiting import wait_until
 
 FULL_SYNC = 51
 
@@ -80,12 +81,13 @@ def test_a_missing_package_of_the_nodes_is_named(monkeypatch):
 
 
 def test_call_later_works_without_setitimer(monkeypatch):
-    monkeypatch.delattr(signal, "setitimer")
+    """The function runs in the main thread, so that an error from it interrupts a command."""
     before = signal.getsignal(signal.SIGABRT)
-    cancel = call_later(0.01, failing(errno.ETIMEDOUT))
-    with pytest.raises(TimeoutError):
-        for _ in range(6000):
-            time.sleep(0.01)
+    callers = []
+    with monkeypatch.context() as patch:
+        patch.delattr(signal, "setitimer")
+        cancel = call_later(0.01, lambda: callers.append(threading.current_thread()))
+    assert wait_until(lambda: callers) == [threading.main_thread()]
     cancel()
     assert signal.getsignal(signal.SIGABRT) == before
 
