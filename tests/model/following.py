@@ -8,7 +8,7 @@ from quorumlog.host.ports import NEVER
 from quorumlog.node.replication.messages import decode_leader_message, encode_follower_message
 from quorumlog.partitions.repair.health import Event, Step
 from quorumlog.partitions.replication.stream.alarm import AT_ONCE
-from quorumlog.partitions.replication.stream.follower_stream import Followed, FollowerStream
+from quorumlog.partitions.replication.stream.follower_stream import Followed, FollowerStream, State
 from quorumlog.partitions.replication.stream.messages import Refused, Sections
 from quorumlog.wire.ids import NodeId
 from tests.partitions.replication.stream.bare import BareFollowerNode
@@ -28,6 +28,12 @@ class _FollowerNode(BareFollowerNode):
 
     def broker_epoch(self):
         return self._node.broker_epoch
+
+    def on_appended(self, partitions):
+        self._node.request_sync()
+
+    def on_changed(self, partitions):
+        self._node.request_sync()
 
     def on_diverged(self, partition, divergence):
         self._node.strays.on_diverged(partition, divergence.offset, may_be_committed=divergence.may_be_committed)
@@ -50,7 +56,9 @@ def actions(node: Node) -> Iterator[Action]:
     if node.range_request is not None or (followed is not None and followed.has_handle):
         yield action(f"loses its stream to node {leader}", disconnect, cost="disconnects")
         return
-    yield action(f"sends its position to node {leader}", begin)
+    # A new partition or connection is the shell's matter. After that, only the core's alarm causes a position.
+    if followed is None or node.receivers[leader].core.alarm.at != NEVER:
+        yield action(f"sends its position to node {leader}", begin)
     if node.partition.status.repair_step is not Step.NOTHING:
         yield action("prepares the truncation at its damage", prepare_truncation)
 
@@ -58,7 +66,7 @@ def actions(node: Node) -> Iterator[Action]:
 def after_action(node: Node) -> None:
     """Send what is due, unless that is a position."""
     for leader, receiver in node.receivers.items():
-        is_beginning = not all(followed.has_handle for followed in receiver.core.followed.values())
+        is_beginning = any(followed.state is State.BEGINNING for followed in receiver.core.followed.values())
         while receiver.connection is not None and receiver.core.alarm.at == AT_ONCE and not is_beginning:
             _send(node, leader, NOW)
 
@@ -117,7 +125,8 @@ def on_range(node: Node, message: Range) -> None:
             node.partition.status.on_event(Event.COPIES_SECURED)
 
 
-def on_message(node: Node, leader: NodeId, message: ToFollower) -> None:
+def on_message(node: Node, leader: NodeId, message: ToFollower, corrupt_index: int | None = None) -> None:
+    """Pass a leader's message to the core. The records at `corrupt_index` get a wrong checksum, so the follower rejects them."""
     receiver = node.receivers.get(leader)
     if receiver is None or message.connection != receiver.connection:
         return
@@ -125,6 +134,10 @@ def on_message(node: Node, leader: NodeId, message: ToFollower) -> None:
         _close(node, receiver)
         return
     decoded = decode_leader_message(message.data)
+    if corrupt_index is not None:
+        records = bytearray(decoded.records[corrupt_index])
+        records[-1] ^= 1
+        decoded.records[corrupt_index] = memoryview(records)
     followed = receiver.core.followed.get(node.partition)
     inspection = receiver.core.on_message(decoded, NOW, 0)
     assert inspection is None

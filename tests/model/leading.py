@@ -17,7 +17,7 @@ from quorumlog.partitions.results import AppendResult
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import NodeId, Offset
 from tests.metadata.given import TOPIC_ID
-from tests.partitions.replication.stream.bare import BareLeaderNode, take_due
+from tests.partitions.replication.stream.bare import BareLeaderNode, take_at_once, take_due
 
 from .memory_log import Record, ids_of
 from .messages import Connection, Range, ReadRange, StreamEnd, ToFollower, ToLeader
@@ -66,6 +66,8 @@ def stream_actions(node: Node) -> Iterator[Action]:
     for follower, sender in node.senders.items():
         if sender.core.alarm.at != NEVER:
             yield action(f"sends {_delayed_content(node, sender.core)} to node {follower}", send, follower)
+            if node.scope.shares_streams and sender.core._rounds.queued:  # the task may be busy with another partition
+                yield action(f"sends a round to node {follower} from its sending task", send_from_task, follower)
 
 
 def actions(node: Node) -> Iterator[Action]:
@@ -114,6 +116,7 @@ def append(node: Node, key: bytes, value: bytes | None) -> None:
     record = Record(node.log.end_offset, node.partition.leader_epoch, key, value)
     node.log.add(record)
     node.partition.replica.on_appended(node.log.end_offset, NOW)
+    node.request_sync()
     data = record.encode()
     appended = AppendResult(record.offset, record.offset, -1, node.log.start_offset, False, [data], len(data))
     for sender in node.senders.values():
@@ -122,9 +125,20 @@ def append(node: Node, key: bytes, value: bytes | None) -> None:
 
 def delete(node: Node, offset: Offset) -> None:
     node.partition.delete_records(offset)
+    node.request_sync()
 
 
 def send(node: Node, follower: NodeId) -> None:
+    """Send a round without the sending task if nothing else is due, as `ReplicaSender` does. Otherwise run that task."""
+    sender = node.senders[follower]
+    data = take_at_once(sender.core, NOW)
+    if data is None:
+        send_from_task(node, follower)
+    else:
+        node.send(follower, ToFollower(sender.connection, data))
+
+
+def send_from_task(node: Node, follower: NodeId) -> None:
     sender = node.senders[follower]
     for data in take_due(sender.core, NOW):
         node.send(follower, ToFollower(sender.connection, data))

@@ -10,6 +10,7 @@ from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.keys import CompactionRecord, Keys
 from quorumlog.partitions.log.epochs import LeaderEpochs
 from quorumlog.partitions.log.log import Log
+from quorumlog.partitions.log.scan import LocatedBatch
 from quorumlog.partitions.producers.earlier import EarlierProducers
 from quorumlog.partitions.producers.states import ProducerStates
 from quorumlog.partitions.results import Batches, StatePart
@@ -20,7 +21,7 @@ from quorumlog.wire.records.rewriting import filler
 from tests.metadata.given import TOPIC_ID
 
 RecordId = tuple[Offset, LeaderEpoch]
-UNKNOWN_EPOCH = -1  # of the offsets below the one at which a log was restarted
+UNKNOWN_EPOCH = -1  # of the offsets that a log has skipped: in a gap, or below the one at which it was restarted
 _NO_DELAYED_RECORDS = SimpleNamespace(newest=-1, kept_from=lambda high_watermark: high_watermark)
 
 
@@ -98,6 +99,15 @@ class MemoryLog:
     def append_if_small(self, batch: bytes, header: BatchHeader, wall_ms: int) -> bool:
         self.append((batch,), header, wall_ms)
         return True
+
+    def allows_gaps(self, end_offset: Offset) -> bool:
+        return True
+
+    def append_run(self, data: memoryview, batches: list[LocatedBatch], wall_ms: int, event_ids: object) -> None:
+        """Append a batch after a gap. Only a bug causes one, because this log's compaction leaves a batch for each offset."""
+        (batch,) = batches
+        self.records += tuple(Record(skipped, UNKNOWN_EPOCH) for skipped in range(self.end_offset, batch.header.base_offset))
+        self.append((data,), batch.header, wall_ms)
 
     def read(self, offset: Offset, **_: object) -> Batches:
         data = self.records[offset].encode()

@@ -83,6 +83,7 @@ class Node:
     def _forget_process(self) -> None:
         self.is_up = False
         self.partition: Replica | None = None  # open from the node's registration on
+        self.is_sync_requested = False  # and the log has something to sync
         self.live: frozenset[NodeId] = frozenset()  # only a leader needs to know of the others
         self.awaited: frozenset[Request] = frozenset()  # requests without a response; at most one of each type
         self.senders: dict[NodeId, leading.Sender] = {}  # by follower
@@ -131,7 +132,7 @@ class Node:
         if partition is None:
             return
         yield from leading.stream_actions(self)
-        if partition.has_unsynced and partition.damage is None:
+        if self.is_sync_requested and partition.damage is None:
             yield action("syncs", Node.sync)
         if partition.role is LEADER:
             yield from leading.actions(self)
@@ -172,7 +173,9 @@ class Node:
     def _after_change(self) -> None:
         partition = self.partition
         status = partition.status
-        if Delay.SYNCS not in self.scope.delays and partition.has_unsynced:
+        if not partition.has_unsynced:
+            self.is_sync_requested = False
+        if Delay.SYNCS not in self.scope.delays and self.is_sync_requested:
             self.sync()
         if partition.role is LEADER:
             leading.after_action(self)
@@ -223,7 +226,11 @@ class Node:
         self.checkpoint = 0
         self.start(storage_id=100)
 
+    def request_sync(self) -> None:
+        self.is_sync_requested = True
+
     def sync(self) -> None:
+        self.is_sync_requested = False
         self.log.sync_start()
         self.partition.replica.on_flushed(self.log.end_offset)
         following.on_synced(self)

@@ -53,7 +53,8 @@ class History(NamedTuple):
         if not after.committed <= self.committed:
             history = self._replace(committed=self.committed | after.committed)
         if chosen.method is leading.delete:
-            history = history._replace(deletable_to=max(self.deletable_to, after.start_offset))
+            (requested_offset,) = chosen.arguments
+            history = history._replace(deletable_to=max(self.deletable_to, requested_offset))
         if after.low_watermark > self.deleted_to:
             history = history._replace(deleted_to=after.low_watermark)
         if chosen.method not in _DISK_FAULTS:

@@ -39,6 +39,7 @@ class Budget(NamedTuple):
     old_disks: int = 0  # a node starts with an earlier state of its log
     empty_disks: int = 0
     disconnects: int = 0  # a follower's stream ends, and the messages in it are lost
+    rejections: int = 0  # a follower cannot take a batch, and backs off while further messages may be in flight
     lags: int = 0  # a leader removes the followers that are behind from the ISR
     pauses: int = 0  # the controller fences a node that runs
     timeouts: int = 0  # a leader stops waiting for a response; its request may still arrive, or be lost
@@ -63,8 +64,10 @@ class Scope:
     def __post_init__(self) -> None:
         # A refused proposal would be repeated within one step, while the reason for the refusal waits in a stream.
         assert Delay.PROPOSALS in self.delays or Delay.STREAMS not in self.delays, self.name
-        # A log whose start can rise has no compaction, and no earlier state.
         budget = self.budget
+        # Only a message that is in flight can be rejected.
+        assert Delay.STREAMS in self.delays or not budget.rejections, self.name
+        # A log whose start can rise has no compaction, and no earlier state.
         assert not budget.deletions or not (budget.compactions or budget.old_disks or budget.torn_tails), self.name
 
     def __hash__(self) -> int:
@@ -95,6 +98,15 @@ SMALL = (
     Scope("deletion-slow-disks", ONE_WRITE, Budget(failures=1, deletions=1), Delay.SYNCS | Delay.WATERMARKS, committed_count=1),
     Scope("shared-slow-disks", ONE_WRITE, Budget(failures=1), Delay.SYNCS, shares_streams=True),
     Scope("shared-slow-streams", TWO_WRITES, Budget(disconnects=1), SLOW_STREAMS | Delay.SYNCS, shares_streams=True),
+    Scope("shared-rejection", TWO_WRITES, Budget(rejections=1), SLOW_STREAMS | Delay.SYNCS, shares_streams=True),
+    Scope(
+        "shared-rejected-copy",
+        TWO_WRITES,
+        Budget(failures=1, empty_disks=1, rejections=1),
+        SLOW_STREAMS,
+        committed_count=2,
+        shares_streams=True,
+    ),
 )
 LARGE = (
     Scope("two-outages", ONE_WRITE, Budget(lags=1, outages=2, old_disks=1, deadlines=1)),

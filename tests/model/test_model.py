@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from quorumlog.partitions.replication.stream.leader_stream import LeaderStream
 from tests.sim.mutants import find
 from tests.sorting import slow_except
 
 from .properties import SENTENCES
-from .scopes import SCOPES, SMALL
+from .scopes import ONE_WRITE, SCOPES, SMALL, Budget, Scope
 from .search import check
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -21,6 +22,7 @@ QUICK_SCOPES = (
     "compaction",
     "deletion-slow-disks",
     "shared-slow-disks",
+    "shared-rejected-copy",
 )
 
 # A bug of tests/sim/mutants/, the scope that finds it, and the property that it violates there.
@@ -44,6 +46,12 @@ PLANTED = [
     ("copies-past-a-purge", "slow-copy", "replicas-agree"),
     ("deletes-on-the-leader-alone", "deletion-slow-disks", "deleted-stays"),
     ("follows-without-the-earlier-producers", "deletion", "retry-is-recognized"),
+    ("deletes-all-that-is-committed", "deletion", "replicas-agree"),
+    ("never-ends-a-backoff", "slow-metadata", "makes-progress"),
+    ("requests-no-sync", "slow-disks", "makes-progress"),
+    ("reuses-a-handle", "shared-rejected-copy", "isr-is-complete"),
+    ("forgets-to-end-a-handle", "shared-rejection", "isr-is-complete"),
+    ("counts-a-dropped-round", "shared-rejection", "isr-is-complete"),
 ]
 
 
@@ -51,6 +59,21 @@ PLANTED = [
 def test_all_states_of_a_small_scope_are_correct(scope: str) -> None:
     result = check(SCOPES[scope])
     assert result.violated is None, result.trace
+
+
+@pytest.mark.parametrize("method", ["take_lone_round", "take_round"])
+def test_rounds_leave_the_leader_on_both_paths(method: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    take = getattr(LeaderStream, method)
+    taken = []
+
+    def take_and_record(stream: LeaderStream, now: float) -> object:
+        message = take(stream, now)
+        taken.append(message)
+        return message
+
+    monkeypatch.setattr(LeaderStream, method, take_and_record)
+    check(Scope("no-faults", ONE_WRITE, Budget(), shares_streams=True))
+    assert any(message is not None and message.records for message in taken)
 
 
 @pytest.mark.planted

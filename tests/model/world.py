@@ -8,11 +8,12 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from quorumlog.metadata.requests import RegisterBroker
+from quorumlog.node.replication.messages import decode_leader_message
 from quorumlog.wire.ids import NodeId
 
 from . import following, leading
 from .controller import Controller
-from .messages import CONTROLLER, NODES, Message, Silence, StreamEnd, Update
+from .messages import CONTROLLER, NODES, Message, Silence, StreamEnd, ToFollower, Update
 from .node import Node, NodeFacts
 from .properties import History, Violation
 from .scopes import Budget, Delay, Failure, Scope
@@ -94,6 +95,9 @@ class Environment:
             if envelope.channel != channel:
                 channel = envelope.channel
                 yield Step(((envelope.receiver, envelope.delivery),), delivered=envelope)
+                if budget.rejections:
+                    for rejection in _rejections(envelope.sender, envelope.message):
+                        yield Step(((envelope.receiver, rejection),), "rejections", delivered=envelope)
         for address, snapshot in enumerate(world.processes):
             for chosen in snapshot.actions:
                 if chosen.cost is None or getattr(budget, chosen.cost):
@@ -172,6 +176,18 @@ def _step(address: int, chosen: Action, cost: str | None) -> Step:
 def _write(node: NodeId, key: bytes, value: bytes | None) -> Step:
     text = f"appends a tombstone of {key.decode()}" if value is None else f"appends {key.decode()}={value.decode()}"
     return _step(node, action(text, leading.append, key, value), WRITE)
+
+
+@cache
+def _rejections(sender: int, message: Message) -> list[Action]:
+    """Return a delivery for each batch in a leader's message, in which the follower cannot take that batch."""
+    if not isinstance(message, ToFollower) or message.data is None:
+        return []
+    return [
+        action(f"gets {message} from node {sender}, and REJECTS batch {index + 1}", following.on_message, sender, message, index)
+        for index, records in enumerate(decode_leader_message(message.data).records)
+        if records
+    ]
 
 
 def _failures(nodes: dict[NodeId, NodeFacts], budget: Budget, kinds: Failure) -> Iterator[Step]:

@@ -4,6 +4,7 @@ from .mutant import Mutant, edit
 
 CORE = "quorumlog.partitions.replication.replica:ReplicaCore"
 FOLLOWER_STREAM = "quorumlog.partitions.replication.stream.follower_stream:FollowerStream"
+LEADER_STREAM = "quorumlog.partitions.replication.stream.leader_stream:LeaderStream"
 
 _IS_BEHIND = "if follower.flushed_offset < committed and ("
 
@@ -216,5 +217,58 @@ REPLICATION: tuple[Mutant, ...] = (
         edits=(edit("quorumlog.partitions.replication.leading:Leader._earlier_state", ("if earlier is not None:", "if False:")),),
         judge="model",
         case="deletion",
+    ),
+    Mutant(
+        name="deletes-all-that-is-committed",
+        breaks="DeleteRecords deletes only the records below the requested offset.",
+        needs="A deletion below the high watermark.",
+        edits=(
+            edit(
+                "quorumlog.partitions.appending:Appender.delete_records", ("raise_start(offset)", "raise_start(high_watermark)")
+            ),
+        ),
+        judge="model",
+        case="deletion",
+    ),
+    Mutant(
+        name="never-ends-a-backoff",
+        breaks="A follower that backs off sets its alarm for the next attempt.",
+        needs="A refusal, as by a leader whose metadata is late, on a stream that carries nothing else.",
+        edits=(edit(f"{FOLLOWER_STREAM}._back_off", ("self._wake_by(retry_at)", "pass")),),
+        judge="model",
+        case="slow-metadata",
+    ),
+    Mutant(
+        name="requests-no-sync",
+        breaks="A follower requests a sync of the batches that it has appended.",
+        needs="A round that no section follows.",
+        edits=(edit(f"{FOLLOWER_STREAM}._end_appends", ("self._node.on_appended(partitions)", "pass")),),
+        judge="model",
+        case="slow-disks",
+    ),
+    Mutant(
+        name="reuses-a-handle",
+        breaks="Each position has a new handle, so that the follower ignores what the leader has sent for an earlier one.",
+        needs="A follower that rejects committed records, and begins again while the next ones are in flight: it takes the gap "
+        "for a compaction.",
+        edits=(edit(f"{FOLLOWER_STREAM}._take_begins", ("self._next_handle += 1", "pass")),),
+        judge="model",
+        case="shared-rejected-copy",
+    ),
+    Mutant(
+        name="forgets-to-end-a-handle",
+        breaks="A follower reports the end of a handle no later than it acknowledges a round without that partition.",
+        needs="A follower that rejects a batch of a round, and sends a message during its backoff.",
+        edits=(edit(f"{FOLLOWER_STREAM}._enter", ("self._unsent.ends.append(followed.handle)", "pass")),),
+        judge="model",
+        case="shared-rejection",
+    ),
+    Mutant(
+        name="counts-a-dropped-round",
+        breaks="The acknowledgment of a round says nothing about a partition whose handle has ended.",
+        needs="A follower that rejects a batch of a round, and then acknowledges that round.",
+        edits=(edit(f"{LEADER_STREAM}._note_flushed", ("if progress.state is DROPPED:", "if False:")),),
+        judge="model",
+        case="shared-rejection",
     ),
 )

@@ -1,6 +1,7 @@
 """The least that the cores of a stream need around them: a node that does nothing, and the order of a leader's calls."""
 
 from quorumlog.node.replication.messages import encode_round, encode_sections
+from quorumlog.partitions.replication.stream.alarm import AT_ONCE
 from quorumlog.partitions.replication.stream.leader_stream import LeaderStream
 
 
@@ -50,6 +51,12 @@ class BareLeaderNode:
         raise AssertionError("the test does not expect a read from the disk")
 
     compare_logs = on_started = on_dropped = on_committed = on_changed = on_refused = on_unreadable = _ignore
+
+
+def take_at_once(stream: LeaderStream, now: float) -> bytes | None:
+    """Return the round that a leader's shell sends without waking its sending task, or None."""
+    message = stream.take_lone_round(now) if stream.alarm.at == AT_ONCE else None
+    return None if message is None else b"".join(encode_round(message))
 
 
 def take_due(stream: LeaderStream, now: float) -> list[bytes]:
