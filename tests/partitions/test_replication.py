@@ -17,6 +17,14 @@ def test_no_committed_record_is_lost_or_changed(seed: int) -> None:
     assert trio.state.isr == NODES
 
 
+@pytest.mark.slow
+def test_the_seeds_replicate_in_rounds_too() -> None:
+    """Followers stay connected long enough to catch up, so the seeds also check the path of an ordinary batch."""
+    trios = [run(seed, steps=500, min_insync_replicas=1 + seed % 2) for seed in range(20)]
+    assert sum(trio.rounds_received for trio in trios) >= 40
+    assert sum(trio.rounds_sent_at_once for trio in trios) >= 20
+
+
 def test_a_quiet_trio_commits_on_all_three() -> None:
     """Without faults, a record is committed on all three replicas and can be read from both followers."""
     trio = Trio(0)

@@ -19,12 +19,13 @@ from quorumlog.partitions.flushing import Flush, sync_together
 from quorumlog.partitions.partition import Partition, PartitionSettings, ReplicaRole
 from quorumlog.partitions.replication.stream.follower_stream import FollowerStream
 from quorumlog.partitions.replication.stream.leader_stream import LeaderStream
+from quorumlog.partitions.replication.stream.messages import Round
 from quorumlog.partitions.replication.stream.progress import Progress, State
 from quorumlog.partitions.results import AppendResult
 from quorumlog.wire.batches import iterate_headers
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from tests.partitions.appending import inspect_and_append
-from tests.partitions.replication.stream.bare import BareFollowerNode, BareLeaderNode, take_due
+from tests.partitions.replication.stream.bare import BareFollowerNode, BareLeaderNode, take_at_once, take_due
 from tests.partitions.stage import Host, batch_of, joined, state_of, stored
 
 NODES = (1, 2, 3)
@@ -125,6 +126,8 @@ class Trio:
         self.counter = 0
         self.deleted = 0  # the highest low watermark that any leader has reported
         self.followers_read = 0  # times that a consumer got records from a follower
+        self.rounds_received = 0  # those with batches
+        self.rounds_sent_at_once = 0  # without the leader's sending task
         self.events: list[str] = []
         for n in NODES:
             self.start(n)
@@ -244,6 +247,7 @@ class Trio:
         if appended is not None and appended.size:
             for served in self.nodes[n].served:
                 served.stream.on_appended([(self.partition_of(n), appended)])
+                self.send_at_once(served)
 
     def begin_flush(self, n: int) -> None:
         node = self.nodes[n]
@@ -281,6 +285,15 @@ class Trio:
 
     # --- the network
 
+    def reconnect(self, n: int) -> None:
+        """Replace the connection of follower `n` if it is dead. Replace a live one rarely, so that followers catch up."""
+        if not self.is_connected(n) or self.rng.random() < 0.05:
+            self.begin(n)
+
+    def is_connected(self, n: int) -> bool:
+        connection = self.nodes[n].connection
+        return connection is not None and connection.stream is not None
+
     def begin(self, n: int) -> None:
         """Open a new connection from follower `n` to the node that it believes is the leader, and send its position."""
         node = self.nodes[n]
@@ -310,6 +323,7 @@ class Trio:
         connection = self.rng.choice(waiting)
         if connection.to_leader and self.rng.random() > 0.03:
             connection.stream.on_message(decode_follower_message(connection.to_leader.popleft()), self.now)
+            self.send_at_once(connection)
             return
         self.nodes[connection.leader].served.remove(connection)
         connection.stream.on_disconnected()
@@ -328,6 +342,12 @@ class Trio:
         if self.nodes[n].served:
             self.send_on(self.rng.choice(self.nodes[n].served))
 
+    def send_at_once(self, connection: Connection) -> None:
+        """Send a round right after the event that has made it due, as `ReplicaSender` does unless the connection is busy."""
+        if self.rng.random() < 0.7 and (data := take_at_once(connection.stream, self.now)) is not None:
+            connection.to_follower.append(data)
+            self.rounds_sent_at_once += 1
+
     def send_on(self, connection: Connection) -> None:
         while connection.prefetched:
             progress = connection.prefetched.pop()
@@ -344,7 +364,10 @@ class Trio:
                 node.stream.on_disconnected()
                 node.stream = node.connection = None
                 return
-            inspection = node.stream.on_message(decode_leader_message(node.connection.to_follower.popleft()), self.now, 1000)
+            message = decode_leader_message(node.connection.to_follower.popleft())
+            if isinstance(message, Round) and message.records:
+                self.rounds_received += 1
+            inspection = node.stream.on_message(message, self.now, 1000)
             while inspection is not None:
                 inspection = node.stream.on_inspected(inspection(), self.now, 1000)
             if not node.partition.flushes.is_due:
@@ -420,7 +443,7 @@ class Trio:
     # --- the end
 
     def heal(self) -> None:
-        """Start all nodes, and replicate until all three are in the ISR with fully committed logs of equal length."""
+        """Start all nodes, and replicate until all three are connected and in the ISR, with committed logs of equal length."""
         for n in NODES:
             self.start(n)
         if self.state.leader == NO_LEADER:
@@ -429,8 +452,7 @@ class Trio:
             self.now += 1.0
             for n in NODES:
                 self.learn(n)
-                connection = self.nodes[n].connection
-                if connection is None or connection.stream is None:
+                if not self.is_connected(n):
                     self.begin(n)
             while self.waiting_connections():
                 self.deliver_to_leader()
@@ -454,14 +476,15 @@ class Trio:
     def has_converged(self) -> bool:
         partitions = [self.partition_of(n) for n in NODES]
         ends = {p.log_end_offset for p in partitions} | {p.high_watermark for p in partitions}
-        return self.state.isr == NODES and len(ends) == 1
+        are_connected = all(self.is_connected(n) for n in NODES if n != self.state.leader)
+        return self.state.isr == NODES and len(ends) == 1 and are_connected
 
 
 ACTIONS = (
     ["produce"] * 6
     + ["begin_flush"] * 5
     + ["end_flush"] * 5
-    + ["begin"] * 3
+    + ["reconnect"] * 3
     + ["send"] * 8
     + ["receive"] * 8
     + ["learn"] * 4
