@@ -20,6 +20,8 @@ from tests.sim.invariants.sight import Violation
 
 COMPLAINTS_MAX = 20
 RESENT_AFTER_S = 1.5  # a slower commit may have been resent; a normal one takes milliseconds
+# The timeout of an earlier request on the connection, such as a heartbeat, also resends a commit that has only just been sent.
+SOCKET_TIMEOUT_S, RETRY_BACKOFF_S = 2.0, 0.1
 LONG_AGO = -1.0  # the time at which a member requested its assignment is unknown
 
 
@@ -45,6 +47,7 @@ class GroupWatch:
         self._assigned = 0
         self._commits = 0
         self._acknowledged: dict[Key, int] = {}  # the greatest commit that was accepted
+        self._answered_at: dict[str, float] = {}  # when each member's last commit was accepted
         self._resent: dict[Key, dict[str, int]] = {}  # tokens and offsets of commits that may come again
         self._begins_from: dict[tuple[str, Key], int] = {}  # what a member was assigned and has not read of yet: at least here
         self._places: dict[tuple[str, Key], int] = {}  # what a member reads next
@@ -108,7 +111,10 @@ class GroupWatch:
     def committed(self, member: str, token: str, offsets: Mapping[Key, int], asked_at: float) -> None:
         with self._lock:
             self._commits += 1
-            is_resent = self.now() - asked_at > RESENT_AFTER_S
+            now = self.now()
+            follows_silence = now - self._answered_at.get(member, LONG_AGO) >= SOCKET_TIMEOUT_S
+            is_resent = now - asked_at > (RETRY_BACKOFF_S if follows_silence else RESENT_AFTER_S)
+            self._answered_at[member] = now
             for key, offset in offsets.items():
                 if is_resent:
                     self._resent.setdefault(key, {})[token] = offset

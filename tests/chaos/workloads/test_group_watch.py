@@ -15,8 +15,8 @@ class Clock:
     now = 0.0
 
     def __call__(self) -> float:
-        """Advance the clock by one second, and return the new time."""
-        self.now += 1.0
+        """Advance the clock by a hundredth of a second, and return the new time."""
+        self.now += 0.01
         return self.now
 
 
@@ -106,20 +106,24 @@ def test_a_lost_commit_is_reported(watch: GroupWatch) -> None:
     assert "commits-stay" in watch.complaints[1]
 
 
-def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch) -> None:
+@pytest.mark.parametrize(
+    ("pause_s", "duration_s", "may_be_resent"), [(0.0, 1.6, True), (1.0, 1.3, True), (0.5, 1.3, False), (9.0, 0.0, False)]
+)
+def test_a_commit_that_was_sent_twice_may_come_again(watch: GroupWatch, pause_s, duration_s, may_be_resent) -> None:
     """A slow commit may reappear after a newer one, because its first copy may have been stuck in a broken connection."""
     watch.on_assigned("a", [KEY])
+    commit(watch, "a", "a.0", 0)
     read(watch, "a", 0, 1, 2)
+    watch.now.now += pause_s
     asked_at = watch.committing("a.1", {KEY: 1})
-    watch.now()
-    watch.now()
+    watch.now.now += duration_s
     watch.committed("a", "a.1", {KEY: 1}, asked_at)
     commit(watch, "a", "a.2", 3)
     watch.on_offset_fetched(KEY, "a.1", 1, watch.now())
     watch.given_up("a")
     watch.on_assigned("b", [KEY])
     read(watch, "b", 1)
-    assert watch.finish() == []
+    assert (watch.finish() == []) is may_be_resent
 
 
 def test_missing_reports_unprocessed_before_uncommitted_offsets(watch: GroupWatch) -> None:
