@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count
+from math import ceil
 from pathlib import Path
 
 import click
@@ -99,8 +100,11 @@ def age(cluster: AgedCluster, counts: Counts, *, measured_restarts: int) -> list
     young_holdings = cluster.holdings()  # first, because the search gives objects their attribute dictionaries
     young = cluster.measure()
 
-    life.live_until({name: total for name, (_, total) in counts.items()})
-    let_expire(cluster)
+    # The allocator keeps the memory of a peak. So no period may have more producers and groups at once than the warm-up had.
+    periods = max(ceil((total - warm_up) / (warm_up // 2)) for warm_up, total in counts.values() if warm_up)
+    for period in range(1, periods + 1):
+        life.live_until({name: warm_up + (total - warm_up) * period // periods for name, (warm_up, total) in counts.items()})
+        let_expire(cluster)
     old_restarts = cluster.measure_restarts(measured_restarts)
     old = cluster.measure()
     deadline = time.monotonic() + LEVEL_WITHIN_S

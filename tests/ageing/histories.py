@@ -14,6 +14,7 @@ SHORT = {
     "quorumlog.node.controller.attempts.REMEMBERED_MAX": 50,
     "quorumlog.node.controller.metadata_stream.RECENT_RECORDS_MAX": 100,
     "quorumlog.node.controller.quorum_events.QuorumConfig": partial(QuorumConfig, trailing_entries=10),
+    "quorumlog.partitions.checks.verification.VERIFYING_MAX": 40,
     "quorumlog.security.authorizer.REMEMBERED_S": 1.0,
 }
 

@@ -29,7 +29,8 @@ from tests.ageing.holdings import cache_holdings, function_caches, holdings
 
 VARIABLE = "AGEING_DIRECTORY"
 DAY_MS = 86_400_000
-KIND_POSITION = 25  # in the key of a partition
+TOPIC_ID, KIND = slice(5, 21), slice(25, 26)  # in the key of a partition
+KEPT_EPOCHS = "epochs of compacted logs"  # they stay for good
 RAFT_ENTRIES = "raft/entry"  # their sizes differ so much that only their number says whether they are level
 IN_ROCKSDB = ("rocksdb.size-all-mem-tables", "rocksdb.block-cache-usage")
 
@@ -83,7 +84,7 @@ class Commands:
         gc.collect()
         return {
             "python_blocks": sys.getallocatedblocks(),
-            "store_content_bytes": sum(size for kind, size in self._stored().items() if kind != RAFT_ENTRIES),
+            "store_content_bytes": sum(size for kind, size in self._stored().items() if kind not in (RAFT_ENTRIES, KEPT_EPOCHS)),
             "raft_entries": sum(key.startswith(RAFT_ENTRIES.encode()) for key, _ in self._node.host.store.scan(b"", b"\xff")),
         }
 
@@ -92,11 +93,15 @@ class Commands:
 
     def _stored(self) -> Counter[str]:
         """Return the bytes in the store by the kind of their keys."""
+        compacted = {partition.topic_id.bytes for partition in self._node.replicas.by_id.values() if partition.is_compacted}
         sizes = Counter()
         for key, value in self._node.host.store.scan(b"", b"\xff"):
-            kind = (
-                f"part/{chr(key[KIND_POSITION])}" if key.startswith(b"part/") else re.match(rb"[a-z-]*/?[a-z-]*", key)[0].decode()
-            )
+            if not key.startswith(b"part/"):
+                kind = re.match(rb"[a-z-]*/?[a-z-]*", key)[0].decode()
+            elif key[KIND] == b"e" and key[TOPIC_ID] in compacted:
+                kind = KEPT_EPOCHS
+            else:
+                kind = f"part/{key[KIND].decode()}"
             sizes[kind] += len(key) + len(value)
         return sizes
 
