@@ -41,7 +41,6 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
     )
     leaders = [node for node in responding if node == partition.leader]
     comparisons = comparison_states(admin.transport, place.topic, nodes=leaders, timeout_s=TIMEOUT_S)
-    directories = if_permitted(lambda: admin.logs.directories((), responding)) or []
     return Facts(
         name=f"{place.topic}:{place.partition}",
         # Without a quorum, the ISR and the leader are those of the time before.
@@ -56,13 +55,19 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
         min_in_sync=int(settings[MIN_IN_SYNC]),
         slow=state.slow,
         broken_links=state.broken_links,
-        full=[] if topic.is_internal else [directory.node for directory in directories if directory.is_full],
+        full=[] if topic.is_internal else _full_nodes(admin, responding),
         corrupt=[records for records in corrupt if records.partition == place.partition],
         stalled_repairs=[
             replica.node for replica in verifications if replica.partition == place.partition and replica.is_irreplaceable
         ],
         difference=next((comparison.difference for comparison in comparisons if comparison.partition == place.partition), None),
     )
+
+
+def _full_nodes(admin: Admin, nodes: Sequence[int]) -> list[int]:
+    """Return those of the nodes whose disks refuse records; none if the user may not know."""
+    directories = if_permitted(lambda: admin.logs.directories((), nodes)) or []
+    return [directory.node for directory in directories if directory.is_full]
 
 
 def _growing(admin: Admin, partition: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:

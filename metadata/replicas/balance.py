@@ -222,9 +222,8 @@ class Planner:
                 continue
             step = self._take(best, source, destination, self._reason(best, source, destination, fractions))
             fractions |= {node: self._fractions(self._totals[node]) for node in pair}
-            changed = {(node, other) for node in pair for other in fractions} | {
-                (other, node) for node in pair for other in fractions
-            }
+            changed = {(node, other) for node in pair for other in fractions}
+            changed |= {(other, node) for node, other in changed}
             self._compare(sorted(changed - useless), fractions, threshold, imbalances)
             has_moved = True
             effort_at_move = self.effort

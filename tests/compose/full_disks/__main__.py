@@ -195,8 +195,9 @@ class Fillings:
         """Wait until a node is ready, and the others lack only replicas that have no room to catch up."""
 
         def is_serving() -> bool:
-            behind = [node for node in NODES if "catching up" in self._readiness(node)]
-            ready = [node for node in NODES if json.loads(self._readiness(node))["status"] == "ready"]
+            responses = [self._readiness(node) for node in NODES]
+            behind = [response for response in responses if "catching up" in response]
+            ready = [response for response in responses if json.loads(response)["status"] == "ready"]
             return bool(ready) and len(ready + behind) == len(NODES)
 
         wait_until(is_serving, timeout_s=WAIT_S, retry_on=OSError)

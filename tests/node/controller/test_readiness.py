@@ -25,7 +25,7 @@ class ReadinessHarness:
     def __init__(self, *partitions: PartitionState) -> None:
         self.session = FakeSession()
         self.show(*partitions)
-        self.readiness = Readiness(3, self.session, lambda: self.image)  # type: ignore[arg-type]
+        self.readiness = Readiness(3, self.session, lambda: self.image)
 
     def show(self, *partitions: PartitionState) -> None:
         self.image: Image = image_of(partitions=partitions)
