@@ -13,6 +13,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -45,6 +46,7 @@ from tests.cluster.raw import (
     request_frame,
     to_leader,
 )
+from tests.support.waiting import wait_until
 from tests.wire.mutations import HOSTILE_LENGTHS, mutate
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -374,17 +376,20 @@ def test_clients_that_never_read(cluster: LocalCluster, big: str) -> None:
     """Responses for clients that never read stay within the memory limit, and a normal consumer still gets records."""
     leader = leader_of(cluster, big)
     address = address_of(cluster, leader)
+    http_address = next(node.http for node in cluster.nodes if node.node_id == leader)
+    held_bytes = partial(metric, http_address, "quorumlog_answers_held_bytes")
     stuck = [RawConnection(address, receive_buffer_bytes=4096) for _ in range(60)]
     frame = framed(request_frame("fetch", 12, fetch_body(big, 0, partition_max_bytes=60_000_000, max_bytes=60_000_000)))
     for connection in stuck:
         with contextlib.suppress(OSError):
             connection.send_bytes(frame * 3)
+    # The memory is short now. Later it may not be, because the node closes these connections while others wait.
+    wait_until(lambda: HELD_BYTES_MAX // 2 < held_bytes() <= HELD_BYTES_MAX)
     with RawConnection(address) as reader:
         for _ in range(3):
             answer = reader.ask("fetch", 12, **fetch_body(big, 0, max_bytes=5_000_000, partition_max_bytes=5_000_000))
             assert len(answer.responses[0].partitions[0].records) >= 1_000_000
-    http_address = next(node.http for node in cluster.nodes if node.node_id == leader)
-    assert HELD_BYTES_MAX // 2 < metric(http_address, "quorumlog_answers_held_bytes") <= HELD_BYTES_MAX
+    assert held_bytes() <= HELD_BYTES_MAX
     for connection in stuck:
         connection.close()
 
