@@ -2,9 +2,9 @@
 #
 #   export COMPOSE_FILE=docker-compose.yml:docker-compose.secure.yml      every later `up` needs both files
 #   docker-compose up -d
-#   docker-compose logs certs                         shows the password of the user admin, once
-#   docker-compose exec node-1 quorumlog users list   the commands in the containers authenticate as admin
-#   docker-compose exec -T node-1 cat /certs/ca.pem   the CA that clients need
+#   docker-compose exec node-1 cat /certs/admin-password     the password of the user admin
+#   docker-compose exec node-1 quorumlog users list          the commands in the containers authenticate as admin
+#   docker-compose exec -T node-1 cat /certs/ca.pem          the CA that clients need
 
 x-environment: &environment
   QUORUMLOG_KAFKA_PROTOCOLS: HOST:SASL_SSL,NETWORK:SASL_SSL
@@ -46,7 +46,7 @@ services:
         sasl.mechanism=SCRAM-SHA-512
         sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="$$password";
         END
-        echo "the user admin has the password $$password"
+        echo "this shows the password of the user admin: docker-compose exec node-1 cat /certs/admin-password"
 
   node-1:
     environment:

@@ -113,9 +113,9 @@ def _new_incarnation(before: Image, image: Image) -> str:
 
 
 def pseudonym_key_of(image: Image) -> bytes:
-    """Return the secret key that hides tenants' names in metrics, deriving one if the image has none yet.
+    """Return the secret key that hides names in metrics, deriving one if the image has none yet.
 
-    A new key comes from a broker's storage id, which is random, and which tenants cannot read to test a guess.
+    A new key comes from a broker's storage id, which is random, and which clients cannot read to test a guess.
     """
     if image.pseudonym_key or not image.brokers:
         return image.pseudonym_key

@@ -72,9 +72,7 @@ LOGIN_NAMES = {
     "oauth.scope": "sasl.oauthbearer.scope",
     "oauth.audience": "sasl.oauthbearer.audience",
 }
-SECRETS = frozenset({"sasl.password", "ssl.key.password", "sasl.oauthbearer.client.secret", REGISTRY_LOGIN})
-
-
+SECRETS = frozenset({"sasl.password", "ssl.key.password", "sasl.oauthbearer.client.secret", REGISTRY_LOGIN, LOGIN})
 CREDENTIALS = {
     False: ("sasl.username", "sasl.password"),
     True: ("sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret"),
@@ -338,11 +336,15 @@ def _token_for_librdkafka(security: Security) -> BearerToken:
     return BearerToken(token.text, max(token.expires_at, time.time() + TOKEN_POLL_S))
 
 
+def is_secret(name: str) -> bool:
+    """Return whether the value of a client property, under any of its names, is a secret or contains one."""
+    return OTHER_NAMES.get(name, name) in SECRETS
+
+
 def without_secrets(properties: Mapping[str, str]) -> dict[str, str]:
     """Return the properties for display, with secrets hidden. Unknown properties are hidden too, as they may be secrets."""
-    shown = set(NAMES) - SECRETS - {LOGIN}
     return {
-        name: "(hidden)" if name not in shown else without_password(value) if name.endswith(".url") else value
+        name: "(hidden)" if is_secret(name) or name not in NAMES else without_password(value) if name.endswith(".url") else value
         for name, value in properties.items()
     }
 

@@ -9,7 +9,6 @@ from functools import cached_property, partial
 from itertools import count
 from math import inf
 from typing import Any, Self
-from urllib.parse import quote, unquote
 
 from celery import signals
 from celery.worker.consumer.mingle import Mingle
@@ -25,7 +24,7 @@ from .declarations import EXCHANGE_TYPES
 from .errors import as_kombu_errors
 from .step import add_step
 from .unsupported import check_transport_options
-from .url import BrokerAddress, parse_url, password_in, with_password, without_secrets
+from .url import BrokerAddress, WholeUrl, parse_url, whole_url, without_secrets
 
 DRIVER = "quorumlog"
 WAIT_MAX_S = 1.0
@@ -52,10 +51,7 @@ class Transport(base.Transport):  # type: ignore[misc]  # kombu is untyped for m
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
-        if password := password_in(client.hostname or ""):  # `celery inspect stats` shows everything but this attribute
-            client.password = unquote(password)
-            client.hostname = with_password(client.hostname, "")
-        self._url = with_password(client.hostname or "", quote(client.password or "", safe=""))
+        self._url = _hide_secrets(client)
         self.channels: list[Channel] = []
         self.command_queues: set[str] = set()  # their mailboxes outlast a channel, and end with the connection
         self.advance_worker: Callable[[], bool] | None = None  # in a Celery worker, which then checks the locks itself
@@ -67,7 +63,7 @@ class Transport(base.Transport):  # type: ignore[misc]  # kombu is untyped for m
 
     @cached_property
     def address(self) -> BrokerAddress:
-        return parse_url(self._url, self.client.transport_options)
+        return parse_url(self._url)
 
     @property
     def timeout_s(self) -> float:
@@ -176,3 +172,18 @@ class Transport(base.Transport):  # type: ignore[misc]  # kombu is untyped for m
         with suppress(TimeoutError, BlockingIOError):
             self._signals.recv(4096)
         self._is_signalled = False
+
+
+def _hide_secrets(connection: Any) -> WholeUrl:
+    """Move the login and the client properties of a kombu connection into its `password`, and return that.
+
+    `celery inspect stats` shows all other attributes, and its reply is stored in a topic. A clone gets them all.
+    """
+    if not isinstance(connection.password, WholeUrl):
+        options = connection.transport_options
+        properties = {name: value for name, value in options.items() if "." in name}
+        connection.password = whole_url(connection.hostname or "", connection.password, properties)
+        connection.hostname = without_secrets(connection.password, "")
+        connection.transport_options = {name: value for name, value in options.items() if name not in properties}
+    url: WholeUrl = connection.password
+    return url

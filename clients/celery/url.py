@@ -4,10 +4,13 @@ import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from urllib.parse import parse_qsl, unquote
+from urllib.parse import parse_qsl, quote, unquote, urlencode
+
+from celery.app.utils import filter_hidden_settings
 
 from quorumlog.admin import InvalidInput, Servers
-from quorumlog.admin.settings.servers import servers_of
+from quorumlog.admin.settings.properties import as_text
+from quorumlog.admin.settings.servers import is_secret, servers_of
 
 URL = re.compile(
     r"\w+://(?:(?P<user>[^:@/?]*):(?P<password>[^/?]*)@)?(?P<hosts>[^@/?]*)/*(?P<prefix>[\w.-]*)/?(?:\?(?P<query>.*))?", re.ASCII
@@ -39,8 +42,8 @@ def _hash_suffix(name: str) -> str:
     return f"-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
 
 
-def parse_url(url: str, transport_options: Mapping[str, object]) -> BrokerAddress:
-    """Return the cluster that a URL names. Options with a dot in their name are client properties. Raises InvalidInput."""
+def parse_url(url: str) -> BrokerAddress:
+    """Return the cluster that a URL names. Raises InvalidInput."""
     match = URL.fullmatch(url)
     if match is None:
         raise InvalidInput(
@@ -51,21 +54,34 @@ def parse_url(url: str, transport_options: Mapping[str, object]) -> BrokerAddres
     properties: dict[str, object] = {"bootstrap.servers": ",".join(addresses)}
     if match["user"]:
         properties |= {"sasl.username": unquote(match["user"]), "sasl.password": unquote(match["password"])}
-    further = dict(parse_qsl(match["query"] or "")) | {name: value for name, value in transport_options.items() if "." in name}
-    if "sasl.password" in further:
-        raise InvalidInput("`celery inspect stats` would show the property sasl.password: use quorumlog://USER:PASSWORD@HOST")
-    properties |= further
+    properties |= parse_qsl(match["query"] or "")
     prefix = match["prefix"]
     return BrokerAddress(servers_of(properties), f"{prefix}." if prefix[-1:].isalnum() else prefix)
 
 
-def password_in(url: str) -> str | None:
-    """Return the password of a URL, still percent-encoded, or None."""
+class WholeUrl(str):
+    """A broker URL with its password and all its properties."""
+
+    __slots__ = ()
+
+
+def whole_url(url: str, password: str | None, properties: Mapping[str, object]) -> WholeUrl:
+    """Add `broker_password`, and the client properties of `broker_transport_options`, to a URL.
+
+    Raises InvalidInput for a secret among these properties that Celery does not hide when it shows its settings.
+    """
+    for name, shown in filter_hidden_settings(properties).items():
+        if is_secret(name) and shown == properties[name]:
+            raise InvalidInput(f"`celery inspect conf` would show the transport option {name}: move it to the broker URL")
     match = URL.fullmatch(url)
-    return match["password"] if match else None
+    if match and password and not match["password"]:
+        url = _with_password(url, quote(password, safe=""))
+    if properties:
+        url += ("&" if "?" in url else "?") + urlencode({name: as_text(value) for name, value in properties.items()})
+    return WholeUrl(url)
 
 
-def with_password(url: str, password: str) -> str:
+def _with_password(url: str, password: str) -> str:
     """Return a URL with another password, if it has a login."""
     match = URL.fullmatch(url)
     if match is None or match["password"] is None:
@@ -75,4 +91,4 @@ def with_password(url: str, password: str) -> str:
 
 def without_secrets(url: str, mask: str) -> str:
     """Return a URL for logs: with a masked password, and without the properties."""
-    return with_password(url, mask).partition("?")[0] if URL.fullmatch(url) else f"quorumlog://{mask}"
+    return _with_password(url, mask).partition("?")[0] if URL.fullmatch(url) else f"quorumlog://{mask}"

@@ -40,7 +40,6 @@ from .mirror import (
     PAUSED,
     REPORT,
     RUNNING,
-    SECRETS,
     check_mirror_config,
     state_of,
     topics_of,
@@ -49,7 +48,7 @@ from .protection import check_settings_are_safe
 from .removed import BY_CONTENT, REMOVED_SETTINGS, is_always_so
 from .setting import SettingDefinition, SettingType, layers, setting_named, split_list
 from .share import DEAD_LETTER_OWNER
-from .subscription import HIDDEN, SUBSCRIPTION_SETTINGS, check_subscription_config
+from .subscription import SUBSCRIPTION_SETTINGS, check_subscription_config
 from .tenant import TOPIC_DEFAULT, tenant_settings
 from .topic import MIN_INSYNC_REPLICAS, TOPIC_SETTINGS, UNCLEAN_LEADER_ELECTION, check_topic_config, effective_min_isr
 from .unknown import unknown_setting
@@ -74,8 +73,7 @@ def normalize_value(setting: SettingDefinition, value: str | None) -> str:
     """Validate a value for the setting, and return the normalized text to store. Raises INVALID_CONFIG."""
     if value is None:
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} needs a value")
-    is_secret = setting.name in SECRETS or setting.name in HIDDEN
-    parsed = value if is_secret else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
+    parsed = value if setting.is_secret else setting.parse(value)  # a secret keeps its blanks, and no refusal quotes it
     if (size := len(value.encode(errors="replace"))) > TEXT_BYTES_MAX:  # a list that has grown: no response could contain it
         raise ClusterError(ErrorCode.invalid_config, f"{setting.name} would have {size} bytes; allowed are {TEXT_BYTES_MAX}")
     return parsed if isinstance(parsed, str) else value.strip()

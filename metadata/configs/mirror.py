@@ -27,6 +27,7 @@ from .setting import (
     SettingType,
     choice_setting,
     describe_resource_setting,
+    secret_setting,
     select_settings,
     split_list,
     table_of,
@@ -39,7 +40,6 @@ ACLS = "acls"
 RULES, TOPICS_ENDED = "rules", "topics.ended"
 STANDBY, IDENTITY, REPORT = "standby", "source.identity", "final.report"
 RULES_TYPES = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)  # of the ACLs that `rules` copies
-SECRETS = (PASSWORD, KEY)
 HIDDEN_GROUPS = "groups that the user at the source may not describe: only with DESCRIBE on the cluster are all of them listed"
 MIRRORS_MAX = 100
 NAME = re.compile(r"[a-zA-Z0-9._-]{1,100}")
@@ -117,10 +117,10 @@ MIRROR_SETTINGS = table_of(
         ),
         choice_setting("sasl.mechanism", "How the nodes log in at the source.", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"),
         _text("sasl.username", "The user at the source.", "a name"),
-        _text(PASSWORD, "The password of sasl.username. It is never shown.", "a text"),
+        secret_setting(PASSWORD, "The password of sasl.username. It is never shown."),
         _text("ssl.ca.pem", "The CAs of the source's certificates. Empty: those of the machine.", "PEM"),
         _text("ssl.certificate.pem", "The client certificate, if the source needs one.", "PEM"),
-        _text(KEY, "The unencrypted private key of ssl.certificate.pem. It is never shown.", "PEM"),
+        secret_setting(KEY, "The unencrypted private key of ssl.certificate.pem, in PEM. It is never shown."),
         choice_setting(
             "ssl.endpoint.identification.algorithm",
             "https: the host name in the source's certificate is verified. none: it is not.",
@@ -329,7 +329,4 @@ def describe_mirror_config(image: Image, name: str, *, names: Iterable[str] | No
     if given is None:
         return []
     settings = select_settings(MIRROR_SETTINGS, names)
-    return [
-        describe_resource_setting(setting, given, SettingSource.ALL_BROKERS, is_hidden=setting.name in SECRETS)
-        for setting in settings
-    ]
+    return [describe_resource_setting(setting, given, SettingSource.ALL_BROKERS) for setting in settings]

@@ -77,6 +77,7 @@ class SettingDefinition:
     form: str = ""  # the pattern in words
     read_only: bool = False  # cannot be altered while a broker runs
     cluster_only: bool = False  # the controller uses it, so it can be set only for all brokers together
+    is_secret: bool = False  # no description, message or backup has its value
 
     def parse(self, text: str) -> Value:
         """Validate the text and convert it to the setting's type. Raise INVALID_CONFIG, naming the allowed values."""
@@ -318,12 +319,18 @@ def resource_layers(
     yield Synonym(setting.broker_name or setting.name, default, SettingSource.DEFAULT)
 
 
+def secret_setting(name: str, documentation: str) -> SettingDefinition:
+    """Declare a setting whose value is a secret. It can be any text."""
+    return SettingDefinition(name, SettingType.STRING, "", documentation, is_secret=True)
+
+
 def describe_resource_setting(
-    setting: SettingDefinition, given: Mapping[str, str], source: SettingSource, *, is_hidden: bool = False
+    setting: SettingDefinition, given: Mapping[str, str], source: SettingSource, *, shows_secret: bool = False
 ) -> ConfigDescription:
     """Build a setting's DescribeConfigs entry for a resource that inherits nothing: a mirror, a subscription or a tenant.
 
-    `source` is reported as the source of a value in `given`. With `is_hidden`, the entry is sensitive and has no value.
+    `source` is reported as the source of a value in `given`. A secret is sensitive and has no value, unless `shows_secret`.
     """
+    is_hidden = setting.is_secret and not shows_secret
     entry = describe_setting(setting, resource_layers(setting, given, source, setting.default))
     return replace(entry, value=None if is_hidden else entry.value, sensitive=is_hidden, synonyms=())

@@ -20,6 +20,7 @@ from .setting import (
     SettingSource,
     SettingType,
     describe_resource_setting,
+    secret_setting,
     select_settings,
     table_of,
 )
@@ -33,7 +34,7 @@ REPORTED = (FAILURE, OUTAGE)  # by the gateways of this cluster
 SECRET, OLD_SECRET = "signing.secret", "signing.old.secret"
 OLDER_SECRETS, AUTHORIZATION = "signing.older.secrets", "authorization.header"
 SIGNING_SECRETS = (SECRET, OLD_SECRET)
-HIDDEN = (*SIGNING_SECRETS, OLDER_SECRETS, AUTHORIZATION)
+HIDDEN_PATH = "/(hidden)"  # instead of the path and the query of a URL, where many receivers have a token
 OLD_SECRETS_MAX = 10
 SUBSCRIPTIONS_MAX, TENANT_SUBSCRIPTIONS_MAX = 1_000, 100
 NAME = re.compile(r"[a-zA-Z0-9._-]{1,200}")
@@ -68,11 +69,11 @@ SUBSCRIPTION_SETTINGS = table_of(
         ),
         _number("timeout.ms", 15_000, "Maximum time of a request.", 100, 600_000),
         _number("concurrency.max", 32, "Maximum number of open requests of each gateway.", 1, 256),
-        _text(SECRET, "Signs each request. It is shown only on request, with ALTER_CONFIGS.", "", ""),
-        _text(OLD_SECRET, "The secret before a rotation. It signs, too.", "", ""),
+        secret_setting(SECRET, "Signs each request. It is shown only on request, with ALTER_CONFIGS."),
+        secret_setting(OLD_SECRET, "The secret before a rotation. It signs, too."),
         _number("signing.old.until.ms", 0, "When the old secret stops signing, in Unix milliseconds.", 0, 2**53),
-        _text(OLDER_SECRETS, "Secrets before that one, each as UNTIL_MS:SECRET, separated by blanks.", "", ""),
-        _text(AUTHORIZATION, "The header Authorization of each request. It is hidden like the signing secret.", "", ""),
+        secret_setting(OLDER_SECRETS, "Secrets before that one, each as UNTIL_MS:SECRET, separated by blanks."),
+        secret_setting(AUTHORIZATION, "The header Authorization of each request. It is hidden like the signing secret."),
         _text(AUTHORIZATION_REQUIRED, "Set with that header. It stays if a backup leaves the header out.", "true", "true"),
         SettingDefinition(STATE, SettingType.STRING, PAUSED, "disabled: by the receiver.", choices=(RUNNING, PAUSED, DISABLED)),
         _text(FAILURE, "What a gateway has reported last.", r"[0-9]{1,15} [ -~]{1,500}", "Unix milliseconds and a text"),
@@ -84,6 +85,7 @@ SUBSCRIPTION_SETTINGS = table_of(
         ),
     ]
 )
+HIDDEN = tuple(name for name, setting in SUBSCRIPTION_SETTINGS.items() if setting.is_secret)
 
 
 def lost_position(name: str) -> str:
@@ -109,6 +111,8 @@ def check_subscription_config(before: Image, image: Image, name: str, keys: Coll
     if is_internal(given[TOPIC]):
         raise _invalid(name, f"{given[TOPIC]} is internal")
     _check_url(name, given[URL])
+    if given[URL].endswith(HIDDEN_PATH) and given.get(STATE) == RUNNING:
+        raise _invalid(name, "it was copied without the path of its URL: run `quorumlog subscriptions alter NAME --url URL`")
     _check_filter(name, given.get(FILTER, ""))
     _check_change(name, before.subscription_configs.get(name, {}), given, keys)
 
@@ -192,6 +196,14 @@ def _origin(url: str) -> tuple[str, str]:
     return urlsplit(url.lower())[:2]
 
 
+def with_hidden_path(url: str) -> str:
+    """Return a URL for a user who may not change it: only its scheme, host and port."""
+    parts = urlsplit(url)
+    if parts.path in ("", "/") and not parts.query:
+        return url
+    return f"{parts.scheme}://{parts.netloc}{HIDDEN_PATH}"
+
+
 def _invalid(name: str, reason: str) -> ClusterError:
     return ClusterError(ErrorCode.invalid_config, f"subscription {name[:200]!r}: {reason}")
 
@@ -213,6 +225,6 @@ def describe_subscription_config(
 ) -> list[ConfigDescription]:
     """Return the DescribeConfigs entries of a push subscription. Secrets are hidden unless `shows_secrets`."""
     return [
-        describe_resource_setting(setting, given, SettingSource.GROUP, is_hidden=setting.name in HIDDEN and not shows_secrets)
+        describe_resource_setting(setting, given, SettingSource.GROUP, shows_secret=shows_secrets)
         for setting in select_settings(SUBSCRIPTION_SETTINGS, names)
     ]

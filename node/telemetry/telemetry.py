@@ -56,7 +56,8 @@ class Telemetry:
         assert {*observed, *durations} == METRICS.keys(), {*observed, *durations} ^ METRICS.keys()
         self._read = partial(read_metrics, observed, durations)
         has_extra_attributes = "OTEL_RESOURCE_ATTRIBUTES" in os.environ
-        scrape = self._read if config.http_users_file else lambda: with_pseudonyms(self._read(), sources.services.image)
+        hides_names = config.authenticates_clients and not config.http_users_file
+        scrape = (lambda: with_pseudonyms(self._read(), sources.services.image)) if hides_names else self._read
         self._scraped = ScrapeCollector(
             scrape, _resource_of(config).attributes if has_extra_attributes else attributes_of(config)
         )

@@ -32,10 +32,10 @@ def shared():
 @pytest.mark.extended
 def test_metrics_without_a_login_have_the_same_pseudonyms_on_all_nodes(shared):
     pages = [httpx2.get(f"http://{node.http}/metrics", trust_env=False).text for node in shared.nodes]
-    assert not re.findall(r".*(?:zeta|acme).*", "".join(pages))
-    assert re.search(r'lag\w*{group="hidden-\w+",topic="public"}', "".join(pages))
+    assert not re.findall(r".*(?:zeta|acme|public).*", "".join(pages))
+    assert re.search(r'lag\w*{group="hidden-\w+",topic="hidden-\w+"}', "".join(pages))
     first, *others = [set(re.findall(r'topic="(hidden-\w+)"', page)) for page in pages]
-    assert len(first) == 1 and others == [first, first]
+    assert len(first) == 2 and others == [first, first]
 
 
 def test_schemas_are_limited_through_each_node_and_in_each_context(shared):

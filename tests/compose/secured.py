@@ -1,7 +1,6 @@
 """Checks that the cluster of docker-compose.secure.yml admits only clients with TLS and the generated password."""
 
 import ipaddress
-import re
 import socket
 import ssl
 import tempfile
@@ -20,6 +19,7 @@ OVERRIDES = ROOT / "docker-compose.secure.yml"
 OTHER_HOST = str(ipaddress.ip_address(HOST) + 100)
 TOPIC = "secured-orders"
 REFUSED_AFTER_S = 5.0
+LOG_LINES_MAX = 100_000  # of each container, which is more than it writes
 
 
 def check_authentication(stack: Stack) -> None:
@@ -27,12 +27,10 @@ def check_authentication(stack: Stack) -> None:
 
     Raises BrokenPromiseError.
     """
-    password_match = re.search(r"the user admin has the password (\S+)", stack.logs(20, "certs"))
-    if password_match is None:
-        raise BrokenPromiseError("the service certs did not print the password of the user admin")
+    password = stack.execute(1, "cat", "/certs/admin-password").strip()
     stack.execute(1, "quorumlog", "topics", "create", TOPIC, "--partitions", str(PARTITIONS))
     stack.execute(1, "quorumlog", "schema", "list")
-    check_console(stack, TOPIC, {"user": "admin", "password": password_match[1]})
+    check_console(stack, TOPIC, {"user": "admin", "password": password})
     with tempfile.TemporaryDirectory() as directory:
         ca_file = Path(directory) / "ca.pem"
         ca_file.write_text(stack.execute(1, "cat", "/certs/ca.pem"))
@@ -41,7 +39,7 @@ def check_authentication(stack: Stack) -> None:
             "ssl.ca.location": str(ca_file),
             "sasl.mechanism": "SCRAM-SHA-512",
             "sasl.username": "admin",
-            "sasl.password": password_match[1],
+            "sasl.password": password,
         }
         registry_of(None, Servers(stack.bootstrap_servers, read_security(access))).subjects()
         ledger = Ledger(stack.bootstrap_servers, TOPIC, access)
@@ -49,6 +47,8 @@ def check_authentication(stack: Stack) -> None:
         ledger.verify()
         for how, refused in (("without TLS", {}), ("with a wrong password", access | {"sasl.password": "wrong"})):
             _require_refused(stack.bootstrap_servers, how, refused)
+    if password in stack.logs(LOG_LINES_MAX):
+        raise BrokenPromiseError("the log of a container has the password of the user admin")
 
 
 def check_address_change(stack: Stack, moved: Stack) -> None:

@@ -120,7 +120,7 @@ serviceAccount:
   annotations: {} # such as eks.amazonaws.com/role-arn
 
 monitoring:
-  podMonitor: false # for the Prometheus operator; /metrics then needs a password, and shows the real names of tenants
+  podMonitor: false # for the Prometheus operator; /metrics then needs a password, and shows names instead of pseudonyms
   alerts: false # a PrometheusRule; needs podMonitor
   runbookUrl: "" # where your team reads docs/runbook.md; each alert links to its section
   dashboard: false # a ConfigMap for Grafana's sidecar; needs podMonitor

@@ -9,6 +9,7 @@ from quorumlog.metadata.configs.subscription import (
     TOPIC,
     URL,
     describe_subscription_config,
+    with_hidden_path,
 )
 from quorumlog.metadata.requests import ConfigChange, ConfigOperation, ResourceChanges
 from quorumlog.security.client import Client
@@ -63,7 +64,8 @@ def describe_subscription(
 ) -> list[ConfigDescription]:
     """Return the settings of a push subscription, or an empty list if it does not exist.
 
-    The secrets are shown only if they are requested by name, and only to a client that could replace them. Raises ClusterError.
+    The secrets are shown only if they are requested by name, and only to a client that could replace them. The path of the URL
+    is shown only to a client that could change it. Raises ClusterError.
     """
     name = resource.resource_name
     names = resource.configuration_keys or None
@@ -74,4 +76,6 @@ def describe_subscription(
     if (settings := services.image.subscription_configs.get(name)) is None:
         return []
     shown = settings.set(STATE, state_of(services.authorizer, name, settings))
+    if not services.authorizer.allows(client, Operation.ALTER_CONFIGS, ResourceType.GROUP, name):
+        shown = shown.set(URL, with_hidden_path(settings[URL]))
     return describe_subscription_config(shown, names=names, shows_secrets=shows_secrets)

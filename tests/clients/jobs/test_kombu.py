@@ -1,5 +1,6 @@
 """Tests of the quorumlog transport for kombu, used directly and by a Celery application that sends tasks."""
 
+import re
 import threading
 
 import pytest
@@ -7,6 +8,7 @@ from celery import Celery
 from kombu import Connection, Exchange, Queue, exceptions
 from kombu.common import Broadcast
 
+from quorumlog.admin import InvalidInput
 from quorumlog.admin.records.letters import read_letters
 from quorumlog.clients import jobs
 from quorumlog.clients.celery.routing import Binding
@@ -23,17 +25,30 @@ def url(cluster, name):
 
 def test_a_url_has_hosts_a_login_a_prefix_and_properties():
     url = "quorumlog://shop:p%40ss@a,b:1/shop?security.protocol=SASL_SSL&ssl.key.password=secret"
-    address = parse_url(url.partition("&")[0], {"visibility_timeout": 3600})
+    address = parse_url(url.partition("&")[0])
     security = address.servers.security
     assert (address.servers.addresses, security.password, security.uses_tls) == ("a:9092,b:1", "p@ss", True)
     assert address.topic_of("mail") == "shop.mail"
     assert len({address.topic_of(queue) for queue in ("a:b", "a b", "a-b")}) == 3
     assert Connection(url).as_uri() == "quorumlog://shop:**@a,b:1/shop"
     assert Connection("quorumlog://a:1?sasl.username=me@corp&sasl.password=secret").as_uri() == "quorumlog://a:1"
-    assert [name for name, value in Connection(url).info().items() if "p%40ss" in str(value) or "p@ss" in str(value)] == [
-        "password"
-    ]
+    assert [name for name, value in Connection(url).info().items() if re.search("p%40ss|p@ss|secret", str(value))] == ["password"]
     assert Connection(url).clone().clone().as_uri(include_password=True) == url
+
+
+def test_transport_options_are_client_properties_also_in_a_clone():
+    options = {"security.protocol": "SASL_SSL", "sasl.username": "shop", "sasl.password": "a&b", "socket_timeout": 3}
+    connection = Connection("quorumlog://a?security.protocol=SSL", transport_options=options).clone()
+    security = connection.transport.address.servers.security
+    assert (security.user, security.password, security.uses_tls) == ("shop", "a&b", True)
+    assert connection.info()["transport_options"] == {"socket_timeout": 3}
+    assert Connection("quorumlog://shop:@a", password="p@ss").transport.address.servers.security.password == "p@ss"
+
+
+@pytest.mark.parametrize("name", ["sasl.jaas.config", "basic.auth.user.info"])
+def test_a_secret_that_celery_would_show_is_refused_as_a_transport_option(name):
+    with pytest.raises(InvalidInput, match=f"{name}: move it to the broker URL"):
+        Connection("quorumlog://a", transport_options={name: "secret"}).info()
 
 
 @pytest.mark.parametrize(("pattern", "matched"), [("a.#", "a a.b a.b.c"), ("a.*", "a.b"), ("#.c", "a.b.c"), ("a", "a")])

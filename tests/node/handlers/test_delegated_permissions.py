@@ -181,6 +181,19 @@ def test_the_secrets_of_a_subscription_are_shown_only_by_name_to_a_client_that_c
     on_node(scenario)
 
 
+def test_the_path_of_a_url_is_shown_only_to_a_client_that_could_change_it():
+    async def scenario(node):
+        await node.subscribe(ALICE)
+        assert (await node.describe(ALICE))["url"] == URL
+        await node.permit(READ_GROUP, acl_for(Operation.DESCRIBE_CONFIGS, ResourceType.GROUP, "s"))
+        hidden = (await node.describe(ALICE))["url"]
+        assert hidden == "https://receiver.invalid/(hidden)"
+        assert await node.subscribe(ROOT, url=hidden) == ErrorCode.invalid_config
+        assert await node.subscribe(ROOT, url=hidden, state="paused") == ErrorCode.none
+
+    on_node(scenario)
+
+
 def on(name, operations, kind=ResourceType.TOPIC, **fields):
     return [replace(acl_for(Operation[operation], kind, name), **fields) for operation in operations.split()]
 
