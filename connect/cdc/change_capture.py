@@ -23,15 +23,16 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from quorumlog.admin.retry import pause_after
 from quorumlog.connect.cdc.compaction import CompactedTopics
-from quorumlog.connect.cdc.config import Config
+from quorumlog.connect.cdc.config import Config, matches
 from quorumlog.connect.cdc.envelope import topic_of, topics_of
 from quorumlog.connect.cdc.errors import CaptureError, DatabaseWentBack, LostChangesError, SnapshotError, removed_rows_warning
 from quorumlog.connect.cdc.events import Address, CapturedTable, ChangeEvent, EventOrigin
+from quorumlog.connect.cdc.exactness import ExactnessCheck
 from quorumlog.connect.cdc.position import CapturePosition, Key
 from quorumlog.connect.cdc.publisher import BATCH_BYTES, PATIENT_TRANSACTION_MS, BatchTooLarge, EventPublisher
 from quorumlog.connect.cdc.source import CaptureSource, DatabaseSnapshot, ListedTable, LogStream, Rows, SourceObserver
@@ -227,6 +228,12 @@ def open_source(
             )
 
 
+class _TableWriter(NamedTuple):
+    topic: str
+    encoder: EventEncoder
+    exactness: ExactnessCheck | None  # None for one of `inexact_tables`
+
+
 class CaptureAttempt:
     """One attempt of a capture: it copies tables and follows the stream until a failure, or until a new copy is needed."""
 
@@ -237,7 +244,7 @@ class CaptureAttempt:
         self._config = config
         self._stop = stop
         self._format = format_of(config)
-        self._writers: WeakKeyDictionary[CapturedTable, tuple[str, EventEncoder]] = WeakKeyDictionary()
+        self._writers: WeakKeyDictionary[CapturedTable, _TableWriter] = WeakKeyDictionary()
         self._names: set[str] = set()  # of the captured tables, also of those that only the stream still has
         self._watched_at = 0.0
         self.position = CapturePosition(0)  # the position last committed to the cluster, or the one to start from
@@ -375,8 +382,14 @@ class CaptureAttempt:
             if table.full_name not in self._names:
                 self._names.add(table.full_name)
                 topics_of(self._config.name, sorted(self._names), captured=self._names - {table.full_name})
-            cached = self._writers[table] = self._source.server.topic(table), self._source.writer(table, self._format)
-        topic, writer = cached
+            cached = self._writers[table] = _TableWriter(
+                self._source.server.topic(table),
+                self._source.writer(table, self._format),
+                None if matches(self._config.inexact_tables, table.full_name) else ExactnessCheck(table),
+            )
+        topic, writer, exactness = cached
+        if exactness and event.after:
+            exactness.check(event.after)
         headers = [
             (name, writer.header(key)) for name, key in ((NEW_KEY, event.new_key), (OLD_KEY, event.old_key)) if key is not None
         ]

@@ -33,7 +33,8 @@ class Config:
     topic_settings: Mapping[str, str] = field(default_factory=dict)  # of these topics
     recopy: bool = True  # copy a table again after a statement that changes its rows without logging them
     append_only_tables: tuple[str, ...] = ()  # PostgreSQL: captured even if UPDATE and DELETE then fail
-    incomplete_tables: tuple[str, ...] = ()  # PostgreSQL: captured even if the log lacks some of their rows, columns or changes
+    incomplete_tables: tuple[str, ...] = ()  # captured even if the log lacks some of their rows, columns or changes
+    inexact_tables: tuple[str, ...] = ()  # captured even if Debezium's form of a type changes some of their values
 
 
 FORMATS = ("json", "json-with-schema", "avro")
@@ -90,7 +91,7 @@ def _settings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str,
 
 def _check_type(name: str, value: object) -> None:
     match name:
-        case "tables" | "append_only_tables" | "incomplete_tables":
+        case "tables" | "append_only_tables" | "incomplete_tables" | "inexact_tables":
             is_right, expected = isinstance(value, list) and all(isinstance(pattern, str) for pattern in value), "a list of texts"
         case "topic_settings":
             is_right, expected = (

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 
 from quorumlog.connect.cdc.compaction import CompactedTopics
-from quorumlog.connect.cdc.config import Config
+from quorumlog.connect.cdc.config import Config, matches
 from quorumlog.connect.cdc.envelope import topic_of, topics_of
 from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.source import TableFinding
@@ -17,6 +18,19 @@ def collect_refusals(findings: list[TableFinding], table: str, sql: str = "") ->
         yield
     except CaptureError as error:
         findings.append(TableFinding(table, "refused", str(error), sql))
+
+
+def with_allowances(losses: Sequence[TableFinding], tables: Sequence[str], config: Config) -> list[TableFinding]:
+    """Reduce the refusals for incomplete events to warnings where `incomplete_tables` allows them, and mention it in the others.
+
+    A finding about the server concerns all `tables`.
+    """
+    return [
+        replace(loss, verdict="warning")
+        if all(matches(config.incomplete_tables, name) for name in ([loss.table] if loss.table else tables))
+        else replace(loss, reason=f"{loss.reason} (`incomplete_tables` allows this)")
+        for loss in losses
+    ]
 
 
 def name_findings(config: Config, tables: Sequence[str], columns: Mapping[str, Sequence[str]]) -> list[TableFinding]:

@@ -10,6 +10,7 @@ from struct import Struct
 from typing import Any
 
 Convert = Callable[[str], Any]
+Distortion = Callable[[str], str | None]  # says how the conversion changes a value, such as "becomes null"; None if it does not
 ZEROS: Mapping[str, Any] = {"boolean": False, "string": "", "bytes": b"", "array": [], "float": 0.0, "double": 0.0}
 INT_DIGITS_MAX = 4300
 WKB_POINT = Struct("<BIdd")  # Well-Known Binary: little-endian, a point
@@ -25,6 +26,7 @@ class ColumnType:
     schema: Mapping[str, Any]
     convert: Convert
     unavailable: Any = None  # the placeholder for a large value that an update has not changed
+    distortion: Distortion | None = None  # None if the conversion keeps each value
 
     def substitutes(self, *, is_required: bool) -> tuple[Any, Any]:
         """Return the two placeholders for values that the log lacks.

@@ -76,6 +76,13 @@ def zoned_time(text: str) -> str:
     return f"{utc:%H:%M:%S.%f}".rstrip("0").removesuffix(".") + "Z"
 
 
+def interval_distortion(text: str) -> str | None:
+    """Return how `interval_us` changes an interval, or None if it keeps it."""
+    if abs(interval_us(text)) >= INT64_MAX:
+        return "becomes the largest or the smallest 64-bit number"
+    return "counts a month as 30.4375 days" if "year" in text or "mon" in text else None
+
+
 def interval_us(text: str) -> int:
     """Convert an interval's text to microseconds, with months of average length.
 

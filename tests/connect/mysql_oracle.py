@@ -242,7 +242,7 @@ def run_seed(server, seed):
     form, tables = rng.choice(["json", "avro"]), [f"captured.{name}" for name in NAMES]
     small = patch.multiple(change_capture, COPIED_MAX=100, CHANGES_MAX=40, PARTIAL_CHANGES=30, POLL_S=0.005)
     with server.connect(autocommit=True) as connection, small, patch.object(refresh, "ROWS_MAX", 50):
-        application, trial = Application(rng, connection.cursor()), Trial(server.url, tables, format=form)
+        application, trial = Application(rng, connection.cursor()), Trial(server.url, tables, format=form, inexact_tables=tables)
         try:
             trial.cluster.after_commit = lambda: rng.random() < 0.2 and application.step()
             for _ in range(rng.randint(2, 6)):
@@ -251,7 +251,7 @@ def run_seed(server, seed):
                     application.step()
             trial.cluster.after_commit = lambda: None
             trial.catch_up()
-            copy = Trial(server.url, tables, format=form)
+            copy = Trial(server.url, tables, format=form, inexact_tables=tables)
             copy.catch_up()
             for name, full_name in zip(NAMES, tables, strict=True):
                 rows = copy.fold(full_name)

@@ -360,7 +360,8 @@ def run_seed(server: PostgresServer, seed: int) -> Counter[str]:
     rng = random.Random(seed)
     with empty_database(server) as url, psycopg.connect(url, autocommit=True, prepare_threshold=None) as connection:
         application = Application(rng, connection)
-        trial = Trial(url, [f"public.{name}" for name in NAMES], format=rng.choice(["json", "json-with-schema", "avro"]))
+        tables = [f"public.{name}" for name in NAMES]
+        trial = Trial(url, tables, format=rng.choice(["json", "json-with-schema", "avro"]), inexact_tables=tables)
         try:
             with (
                 patch.multiple(change_capture, COPIED_MAX=100, PARTIAL_CHANGES=60, WATCH_S=rng.choice([0, 5])),

@@ -30,6 +30,7 @@ from tests.support.waiting import wait_until
 
 IS_MYSQL = bool(os.environ.get("QUORUMLOG_TEST_MYSQL"))
 TABLE = "CREATE TABLE a (id int PRIMARY KEY, version int)"
+NO_PAD = "utf8mb4_0900_bin" if IS_MYSQL else "utf8mb4_nopad_bin"
 
 
 class Shop:
@@ -84,7 +85,7 @@ def test_events_are_those_of_debezium(shop: Shop) -> None:
     shop.url = shop.url.replace("root@", "capture:p%40ss@")
     for name in ("tables.sql", "changes.sql"):
         shop.run(*(FOLDER / "mysql" / name).read_text().split(";\n")[:-1])
-        shop.capture(format="json-with-schema", recopy=False)
+        shop.capture(format="json-with-schema", recopy=False, inexact_tables=["*"])
     assert_same_as_debezium(
         shop.memory, (FOLDER / "mysql" / ("events.jsonl" if IS_MYSQL else "mariadb-events.jsonl")).read_text()
     )
@@ -138,7 +139,7 @@ def test_the_log_has_the_values_that_a_query_has(shop: Shop) -> None:
     shop.run(f"CREATE TABLE a (id int PRIMARY KEY, {', '.join(f'c{place} {name}' for place, name in enumerate(values))})")
     for number in range(5):
         shop.run(f"INSERT INTO a VALUES ({number}, {', '.join(some[number % len(some)] for some in values.values())})")
-    copied = shop.capture(format="json-with-schema")
+    copied = shop.capture(format="json-with-schema", inexact_tables=["*"])
     shop.run("DELETE FROM a ORDER BY id")
     assert len(copied) == 5
     for read, deleted in zip(copied, shop.capture(format="json-with-schema"), strict=True):
@@ -146,11 +147,48 @@ def test_the_log_has_the_values_that_a_query_has(shop: Shop) -> None:
         assert read["schema"] == deleted["schema"]
 
 
+@pytest.mark.parametrize(
+    ("kind", "exact", "inexact", "effect"),
+    [
+        ("bigint unsigned", 2**63 - 1, 2**63, "becomes negative"),
+        ("date", "2024-02-29", "0000-00-00", "becomes null"),
+        ("datetime NOT NULL", "2020-01-31 10:00:00", "2020-00-01 10:00:00", "becomes 1970-01-01"),
+    ],
+)
+def test_a_value_that_an_event_would_change_stops_the_capture(shop: Shop, kind, exact, inexact, effect) -> None:
+    shop.run(f"CREATE TABLE a (id int PRIMARY KEY, value {kind})", f"INSERT INTO a VALUES (1, '{exact}')")
+    assert len(shop.capture()) == 1
+    shop.run(f"INSERT INTO a VALUES (2, '{inexact}')")
+    with pytest.raises(CaptureError, match=f"captured.a: column value has '{inexact}' .* which {effect}"):
+        shop.capture()
+    assert len(shop.capture(inexact_tables=["captured.a"])) == 1
+
+
+@pytest.mark.parametrize(
+    ("statement", "reason"),
+    [
+        ("SET GLOBAL sync_binlog = 0", "a power cut can lose transactions"),
+        ("CREATE TABLE b (id enum('', 'x') PRIMARY KEY)", "has the label ''"),
+        *([] if IS_MYSQL else [("CREATE TABLE b (id int REFERENCES a (id) ON DELETE CASCADE)", "changes rows without logging")]),
+    ],
+)
+def test_a_capture_that_could_miss_changes_does_not_start(shop: Shop, statement, reason) -> None:
+    shop.run(TABLE, "INSERT INTO a VALUES (1, 0)", statement)
+    try:
+        with pytest.raises(CaptureError, match=f"{reason}.*`incomplete_tables` allows this"):
+            shop.capture()
+        assert len(shop.capture(incomplete_tables=["captured.*"])) == 1
+    finally:
+        shop.run("SET GLOBAL sync_binlog = 1")
+
+
 @pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("key_type", "value"),
     [
         ("varchar(40)", "IF({0} % 2, UPPER(SHA2({0}, 224)), SHA2({0}, 224))"),
+        (f"char(9) COLLATE {NO_PAD}", "CONCAT({0} DIV 3, ELT(1 + {0} % 3, '', '\\t', '\\ta'))"),
+        (f"char(9) COLLATE {NO_PAD}", "CONCAT({0} DIV 2, ELT(1 + {0} % 2, '', '\\n'))"),
         ("binary(3)", "UNHEX(SHA2({0}, 224))"),
         ("enum('z', 'm', 'a')", "1 + {0} % 3"),
         ("decimal(30, 2)", "100000000000000000000 + {0} / 100"),
@@ -411,10 +449,10 @@ def test_the_check_names_each_problem_with_its_remedy(shop: Shop) -> None:
     with shop.source() as source:
         found = [one for one in source.check() if one.table or one.verdict == "refused"]
     verdicts = {one.table.removeprefix("captured."): one.verdict for one in found}
-    assert verdicts.pop("c") == "warning" or IS_MYSQL
+    assert verdicts.pop("c") == "refused" or IS_MYSQL
     assert sorted([verdicts.pop("ä"), verdicts.pop("ö")]) == ["ok", "refused"]
     assert verdicts == {"": "refused", "a": "ok", "b": "refused"}
-    shop.run(*(one.sql for one in found if one.sql), "DROP TABLE `ö`")
+    shop.run(*(one.sql for one in found if one.sql), "DROP TABLE `ö`, c")
     with shop.source() as source:
         assert [one for one in source.check() if one.verdict == "refused"] == []
     assert shop.capture() == []

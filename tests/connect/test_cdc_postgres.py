@@ -40,10 +40,10 @@ def test_events_are_those_of_debezium(url: str) -> None:
     memory = MemoryPublisher()
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute((FOLDER / "postgres/tables.sql").read_text())
-        capture(url, memory, ["public.*"], format="json-with-schema")
+        capture(url, memory, ["public.*"], format="json-with-schema", inexact_tables=["*"])
         for statement in (FOLDER / "postgres/changes.sql").read_text().splitlines()[1:]:
             connection.execute(statement)
-        capture(url, memory, ["public.*"], format="json-with-schema")
+        capture(url, memory, ["public.*"], format="json-with-schema", inexact_tables=["*"])
     assert_same_as_debezium(memory, (FOLDER / "postgres/events.jsonl").read_text())
 
 

@@ -8,8 +8,11 @@ import psycopg
 import pytest
 
 from quorumlog.connect.cdc import change_capture
+from quorumlog.connect.cdc.errors import CaptureError
 from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.postgres import shapes, tracker
+from quorumlog.connect.cdc.postgres.catalog import MONEY_ID, PostgresType
+from quorumlog.connect.cdc.postgres.values import kind_of
 from tests.connect.cdc_oracle import Trial
 from tests.connect.postgres_oracle import EXTERNAL, compare, empty_database, run_seed
 from tests.connect.postgres_values import KINDS, OWN_TYPES, large_value, values_of
@@ -174,11 +177,43 @@ RIGHT_VALUES = [
 @pytest.mark.parametrize("encoding", ["json", "avro"])
 def test_values_at_the_limits_of_their_types(url, sql, encoding):
     sql(f"CREATE TABLE a (id numeric PRIMARY KEY, {', '.join(f'c{n} {one[0]}' for n, one in enumerate(RIGHT_VALUES))})")
-    trial = Trial(url, ["public.a"], format=encoding)
+    trial = Trial(url, ["public.a"], format=encoding, inexact_tables=["public.a"])
     for key in ("1", "'NaN'"):
         sql(f"INSERT INTO a VALUES ({key}, {', '.join(one[1] for one in RIGHT_VALUES)})")
         trial.catch_up()
     assert [list(event["after"].values())[1:] for event in trial.events("public.a")] == 2 * [[one[2] for one in RIGHT_VALUES]]
+
+
+@pytest.mark.sampled(every=4)
+@pytest.mark.parametrize(
+    ("kind", "exact", "inexact", "effect"),
+    [
+        ("numeric", "1.50", "NaN", "becomes null"),
+        ("numeric(8,2)[]", "{1.5,NULL}", "{1.5,NaN}", "becomes null"),
+        ("int[]", "{1,2}", "{{1},{2}}", "loses its dimensions"),
+        ("text[]", '{"{a}"}', "[0:0]={a}", "loses its dimensions and bounds"),
+        ("varbit", "100", "001", "loses its leading zeros"),
+        ("interval", "30 days 01:00:00", "1 mon", "counts a month"),
+        ("timestamp", "infinity", "294276-12-30 00:00:00", "becomes the largest"),
+    ],
+)
+def test_a_value_that_an_event_would_change_stops_the_capture(url, sql, kind, exact, inexact, effect):
+    sql(f"CREATE TABLE a (id int PRIMARY KEY, value {kind}); INSERT INTO a VALUES (1, '{exact}')")
+    trial = Trial(url, ["public.a"])
+    trial.catch_up()
+    sql(f"INSERT INTO a VALUES (2, '{inexact}')")
+    with pytest.raises(CaptureError, match=rf"public.a: column value has .* key \('2',\), which {effect}.*`inexact_tables`"):
+        trial.catch_up()
+    assert [event["after"]["id"] for event in trial.events("public.a")] == [1]
+    trial.config = replace(trial.config, inexact_tables=("public.a",))
+    trial.catch_up()
+    assert [event["after"]["id"] for event in trial.events("public.a")] == [1, 2]
+
+
+def test_money_has_the_scale_of_its_currency():
+    yen = PostgresType(MONEY_ID, "money", "b", "N", 0, 0, 0, ())
+    kind = kind_of({MONEY_ID: yen}, MONEY_ID, -1)
+    assert (int.from_bytes(kind.convert("$10.00")), kind.schema["parameters"]["scale"]) == (1000, "0")
 
 
 BUILT_IN = """
@@ -200,7 +235,7 @@ def test_each_value_is_the_same_in_copy_and_stream(url, sql, encoding):
         sql(f"CREATE TABLE {name} (id serial PRIMARY KEY, {', '.join(f'c{n} {kind} NOT NULL' for n, kind in enumerate(kinds))})")
         sql(EXTERNAL.format(name))
     assert sql(BUILT_IN).fetchall() == []
-    trial = Trial(url, ["public.*"], format=encoding)
+    trial = Trial(url, ["public.*"], format=encoding, inexact_tables=["public.*"])
     for _ in ("copy", "stream"):
         for name, kinds in groups.items():
             values = [values_of(kind, version) for kind in kinds]

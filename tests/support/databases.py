@@ -114,7 +114,7 @@ class MariaServer(Server):
             self.run = ["mysqld", *options, "--mysqlx=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency=ON"]
         else:
             self.make = ["mariadb-install-db", *common, "--auth-root-authentication-method=normal", "--skip-test-db"]
-            self.run = ["mariadbd", *options, "--binlog-format=ROW"]
+            self.run = ["mariadbd", *options, "--binlog-format=ROW", "--sync-binlog=1"]
         super().__init__(directory)
 
     def connect(self, **options: Any) -> Any:

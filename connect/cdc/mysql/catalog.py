@@ -136,11 +136,11 @@ class MySqlCatalog:
         return lambda data: "".join(map(by_server, part.findall(data)))
 
 
-def literals(columns: Sequence[Definition], table: CapturedTable, key: Key) -> list[str]:
-    """Return the values of a key as SQL expressions. Raises LostChangesError if the key no longer fits the columns."""
+def literals(columns: Sequence[Definition], table: CapturedTable, key: Key) -> list[tuple[Definition, str]]:
+    """Return the columns of a key, each with its value in SQL. Raises LostChangesError if the key no longer fits the columns."""
     by_name = {column.name: column for column in columns}
     try:
-        return [by_name[name].literal(text) for name, text in zip(table.key_columns, key, strict=True)]
+        return [(by_name[name], by_name[name].literal(text)) for name, text in zip(table.key_columns, key, strict=True)]
     except (KeyError, ValueError) as error:
         raise LostChangesError(f"the primary key of {table.full_name} was changed while its copy was interrupted") from error
 
@@ -158,4 +158,5 @@ def _definition(table: str, row: Sequence[Any]) -> Definition:
         scale=int(scale or 0),
         labels=tuple(re.sub(r"''|\\[\\nr0]", lambda escape: ESCAPES[escape[0]], label) for label in LABEL.findall(full_type)),
         collation=collation or "",
+        is_padded=short_type == "char",
     )

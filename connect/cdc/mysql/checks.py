@@ -7,15 +7,16 @@ from typing import Any
 
 from quorumlog.connect.cdc.config import Config
 from quorumlog.connect.cdc.errors import CaptureError
-from quorumlog.connect.cdc.findings import collect_refusals, name_findings, with_ok_findings
+from quorumlog.connect.cdc.findings import collect_refusals, name_findings, with_allowances, with_ok_findings
 from quorumlog.connect.cdc.mysql.catalog import MySqlCatalog
+from quorumlog.connect.cdc.mysql.columns import Definition
 from quorumlog.connect.cdc.mysql.connection import SILENCE_S, MySqlConnection, quoted
 from quorumlog.connect.cdc.mysql.dump import Dump
+from quorumlog.connect.cdc.mysql.losses import server_losses, table_losses
 from quorumlog.connect.cdc.mysql.settings import READ_ONLY, check_filters, wrong_settings
 from quorumlog.connect.cdc.source import TableFinding
 from quorumlog.connect.errors import TransientDatabaseError
 
-CASCADE = re.compile(r"^  CONSTRAINT (`(?:[^`]|``)*`) FOREIGN KEY .* ON (?:DELETE|UPDATE) (?:CASCADE|SET NULL)", re.MULTILINE)
 MAY_LOCK = re.compile(r"GRANT .*\b(ALL PRIVILEGES|LOCK TABLES)\b.* ON \S+\.\* TO ")
 MAY_FLUSH = re.compile(r"GRANT .*\b(ALL PRIVILEGES|RELOAD|FLUSH_TABLES)\b.* ON \*\.\* TO ")
 
@@ -34,9 +35,7 @@ def findings(connection: MySqlConnection, catalog: MySqlCatalog, config: Config)
                 dump.read(SILENCE_S)
     if not connection.is_mariadb:
         results += _locks([grant for (grant,) in connection.run("SHOW GRANTS")], user)
-    if any(logged):
-        reason = "with binlog_do_db or binlog_ignore_db, the log lacks TRUNCATE and other DDL of sessions in other databases"
-        results.append(TableFinding("", "warning", reason))
+    losses = list(server_losses(settings, has_filters=any(logged)))
     columns: dict[str, list[str]] = {}
     names = []
     tables: dict[tuple[str, str], Any] = {}
@@ -49,11 +48,14 @@ def findings(connection: MySqlConnection, catalog: MySqlCatalog, config: Config)
         results += _storage(full_name, quoted(database, name), kind, engine)
         with collect_refusals(results, full_name):
             check_filters([database], only=logged[0], ignored=logged[1])
+        definitions, key = list[Definition](), list[str]()
         with collect_refusals(results, full_name):
-            columns[full_name] = [column.name for column in catalog.describe(database, name)[0]]
+            definitions, key = catalog.describe(database, name)
+            columns[full_name] = [column.name for column in definitions]
         with collect_refusals(results, full_name, f"GRANT SELECT ON {quoted(database, name)} TO {user};"):
             connection.run(f"SELECT * FROM {quoted(database, name)} LIMIT 0")
-            results += _cascades(connection, database, name, settings)
+            losses += table_losses(connection, (database, name), definitions, key, settings)
+    results += with_allowances(losses, names, config)
     return with_ok_findings(names, [*results, *name_findings(config, names, columns)])
 
 
@@ -67,9 +69,6 @@ def _settings(settings: dict[str, str], *, is_mariadb: bool) -> Iterator[TableFi
         reason = f"{name} is {settings[name]!r}; set {name}={value!r} in the server's configuration file"
         sql = "" if name in READ_ONLY else f"SET GLOBAL {name} = '{value}';"
         yield TableFinding("", "refused", reason if sql else f"{reason}, and restart it", sql)
-    if settings["sync_binlog"] != "1":
-        reason = f"sync_binlog is {settings['sync_binlog']}, so a power cut can lose transactions from the binary log"
-        yield TableFinding("", "warning", reason, "SET GLOBAL sync_binlog = 1;")
 
 
 def _locks(grants: Sequence[str], user: str) -> Iterator[TableFinding]:
@@ -107,15 +106,3 @@ def _storage(full_name: str, table: str, kind: str, engine: str) -> Iterator[Tab
         yield TableFinding(full_name, "refused", reason, f"ALTER TABLE {table} DROP SYSTEM VERSIONING;")
     if engine != "InnoDB":
         yield TableFinding(full_name, "refused", f"its engine is {engine}, not InnoDB", f"ALTER TABLE {table} ENGINE = InnoDB;")
-
-
-def _cascades(connection: MySqlConnection, database: str, name: str, settings: dict[str, str]) -> Iterator[TableFinding]:
-    """Yield a warning for each foreign key whose cascades are not logged.
-
-    It parses SHOW CREATE TABLE, because MariaDB's information_schema hides foreign keys from a user who may only read.
-    """
-    if settings.get("innodb_native_foreign_keys") == "OFF":  # MySQL 9.6 and later log these changes
-        return
-    for constraint in CASCADE.findall(connection.run(f"SHOW CREATE TABLE {quoted(database, name)}")[0][1]):
-        reason = f"foreign key {constraint} changes rows without logging them, so these changes cause no events"
-        yield TableFinding(f"{database}.{name}", "warning", reason)

@@ -3,8 +3,9 @@
 https://debezium.io/documentation/reference/stable/connectors/mysql.html#mysql-data-types
 """
 
+import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from struct import Struct
 from typing import Any
 
@@ -24,6 +25,8 @@ INTEGERS = {  # signed, and unsigned
 NUMBERS = {*INTEGERS, "decimal", "bit", "year"}
 BYTES = {"blob", "geometry", "point"}  # their texts are hexadecimal
 FLOAT = Struct("f")
+USUAL_DAY = re.compile(r"[1-9]\d{3}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])")  # each month has it
+CHAR_LENGTH_MAX = 255
 GEOMETRY = {
     "type": "struct",
     "fields": [simple("wkb", "bytes"), simple("srid", "int32", optional=True)],
@@ -45,6 +48,7 @@ class Definition:
     scale: int = 0  # digits after the point, of a decimal or of a second
     labels: tuple[str, ...] = ()  # of an enum or a set
     collation: str = ""  # only from the catalog
+    is_padded: bool = False  # a CHAR; only from the catalog
 
     def selection(self, column: str) -> str:
         """Return the SQL expression that selects this column with the same text as the binary log gives."""
@@ -58,8 +62,15 @@ class Definition:
         """Return the function that converts the bytes selected by `selection` to text."""
         return bytes.hex if self.type in BYTES else utf8 if self.type in ("text", "enum", "set", "json") else bytes.decode
 
+    def sortable(self, expression: str) -> str:
+        """Return an SQL expression for a value of this column that compares as the column's index sorts.
+
+        The index has a CHAR with its padding, but a NO PAD collation compares it without. A tab then follows the end of a text.
+        """
+        return f"RPAD({expression}, {CHAR_LENGTH_MAX}, ' ')" if self.is_padded else expression
+
     def literal(self, text: str) -> str:
-        """Return an SQL expression for a key value, which compares as the column's index sorts. Raises LostChangesError."""
+        """Return an SQL expression for a key value, with the column's type and collation. Raises LostChangesError."""
         if self.labels and text and not set(text.split(",") if self.type == "set" else [text]) <= set(self.labels):
             # The catalog shows a question mark for each character of four bytes.
             raise LostChangesError(f"an interrupted copy cannot continue: key {self.name} has {text!r}, not one of {self.labels}")
@@ -94,7 +105,7 @@ def table_of(database: str, name: str, columns: Sequence[Definition], key: Seque
 def _kind(column: Definition) -> ColumnType:
     match column.type:
         case "bigint" if column.is_unsigned:
-            return plain("int64", lambda text: (int(text) + 2**63) % 2**64 - 2**63)  # the same 64 bits
+            return replace(plain("int64", _signed), distortion=lambda text: "becomes negative" if int(text) >= 2**63 else None)
         case name if name in INTEGERS:
             return plain(INTEGERS[name][column.is_unsigned], int)
         case "float":
@@ -130,6 +141,11 @@ def _kind(column: Definition) -> ColumnType:
             return plain("string", str)
 
 
+def _signed(text: str) -> int:
+    """Return the signed number with the same 64 bits."""
+    return (int(text) + 2**63) % 2**64 - 2**63
+
+
 def _short_float(text: str) -> float:
     """Return the shortest number that is the same in 32 bits: 1.1 instead of 1.100000023841858."""
     exact = float(text)
@@ -149,7 +165,16 @@ def _date(column: Definition) -> ColumnType:
             except ValueError:  # MySQL allows days that do not exist, such as 0000-00-00
                 return epoch if column.is_required else None
 
-        return named(name, f"io.debezium.time.{semantic}", checked)
+        def distortion(text: str) -> str | None:
+            if USUAL_DAY.match(text):
+                return None
+            try:
+                convert(text)
+            except ValueError:
+                return "becomes 1970-01-01" if column.is_required else "becomes null"
+            return None
+
+        return replace(named(name, f"io.debezium.time.{semantic}", checked), distortion=distortion)
 
     if column.type == "date":
         return kind("int32", "Date", times.days_of)

@@ -72,7 +72,7 @@ class MySqlSnapshot:
         table = table_of(*name, columns, key)
         query = _selection(name, columns)
         if after:
-            query += f" WHERE {_after(key, literals(columns, table, after))}"
+            query += f" WHERE {_after(literals(columns, table, after), after)}"
         if key:
             query += f" ORDER BY {', '.join(map(quoted, key))}"
         return table, self._probe.giving_way(self._connection.scan(query, [column.decoder() for column in columns]))
@@ -193,8 +193,10 @@ def _start_mysql(connection: MySqlConnection) -> tuple[Gtids, str, str]:
     return gtids, file, offset
 
 
-def _after(key: Sequence[str], values: Sequence[str]) -> str:
+def _after(parts: Sequence[tuple[Definition, str]], key: Key) -> str:
     """Build the condition `(a, b) > (1, 2)` in the expanded form for which the server searches the index."""
-    column = quoted(key[0])
-    value = values[0]
-    return f"{column} > {value}" + (f" OR {column} = {value} AND ({_after(key[1:], values[1:])})" if key[1:] else "")
+    definition, value = parts[0]
+    column = quoted(definition.name)
+    if not key[0].isprintable():  # only then can the padding matter; the server must read the table from its beginning
+        column, value = definition.sortable(column), definition.sortable(value)
+    return f"{column} > {value}" + (f" OR {column} = {value} AND ({_after(parts[1:], key[1:])})" if parts[1:] else "")

@@ -11,6 +11,7 @@ from quorumlog.connect.cdc.discovery import REST, Discovery
 from quorumlog.connect.cdc.envelope import SourceDescription
 from quorumlog.connect.cdc.errors import CaptureError, DatabaseWentBack, LostChangesError
 from quorumlog.connect.cdc.events import CapturedTable
+from quorumlog.connect.cdc.findings import with_allowances
 from quorumlog.connect.cdc.kinds import simple
 from quorumlog.connect.cdc.mysql.catalog import MySqlCatalog, literals
 from quorumlog.connect.cdc.mysql.checks import findings
@@ -19,6 +20,7 @@ from quorumlog.connect.cdc.mysql.dump import Dump
 from quorumlog.connect.cdc.mysql.gtids import Gtids
 from quorumlog.connect.cdc.mysql.history import KeyHistory
 from quorumlog.connect.cdc.mysql.landmarks import find_landmark, gtids_in, read_landmark
+from quorumlog.connect.cdc.mysql.losses import server_losses, table_losses
 from quorumlog.connect.cdc.mysql.omissions import omitted_gtid
 from quorumlog.connect.cdc.mysql.refresh import refresh
 from quorumlog.connect.cdc.mysql.settings import check_filters, check_settings
@@ -85,11 +87,18 @@ class MySqlSource:
         return bool(self._connection.value("GET_LOCK(%s, 1)", self._lock) == "1")
 
     def tables(self) -> list[ListedTable]:
-        check_settings(dict(self._connection.run("SHOW GLOBAL VARIABLES")), is_mariadb=self._connection.is_mariadb)
+        settings = dict(self._connection.run("SHOW GLOBAL VARIABLES"))
+        check_settings(settings, is_mariadb=self._connection.is_mariadb)
         self._tables = self._catalog.listed(self._patterns)
         self._described = DescribedColumns(self.log_end(), self._catalog.listed_columns)
         _, _, only, ignored = self._connection.log_status()
         check_filters({database for database, _ in self._tables}, only=only, ignored=ignored)
+        losses = list(server_losses(settings, has_filters=bool(only or ignored)))
+        for name, columns in self._catalog.listed_columns.items():
+            losses += table_losses(self._connection, name, columns, self._catalog.listed_keys[name], settings)
+        names = [table.full_name for table in self._tables.values()]
+        if refused := [loss for loss in with_allowances(losses, names, self._config) if loss.verdict == "refused"]:
+            raise CaptureError("\n".join(map(str, refused)))
         return list(self._tables.values())
 
     def start(self, stored: CapturePosition | None, store: Store) -> CapturePosition:
@@ -206,7 +215,9 @@ class MySqlSource:
 
     def is_key_at_most(self, table: CapturedTable, key: Key, last: Key) -> bool:
         columns, _ = self._describe(table.schema, table.name)
-        left, right = (", ".join(literals(columns, table, values)) for values in (key, last))
+        left, right = (
+            ", ".join(column.sortable(value) for column, value in literals(columns, table, values)) for values in (key, last)
+        )
         return bool(self._connection.value(f"({left}) <= ({right})") == "1")
 
     def keep_lock_alive(self) -> None:

@@ -6,13 +6,14 @@ The queries use only system tables, so they do not wait for or hold a table's lo
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumlog.connect.cdc.config import matches
 from quorumlog.connect.cdc.postgres.connection import PostgresConnection
 
 GENERATED_VERSION = 18  # the first one that can publish generated columns
+MONEY_ID = 790  # of the type, in every version
 
 NAMES = """\
 SELECT c.oid, n.nspname || '.' || c.relname, c.relpersistence = 'p'
@@ -100,7 +101,7 @@ class PostgresType:
     category: str  # A: array
     element_id: int
     base_id: int
-    modifier: int  # of a domain
+    modifier: int  # of a domain; of `money`, the digits after the point
     labels: Sequence[str]  # of an enum
     delimiter: str = ","  # between values of this type in an array
     part_ids: Sequence[int] = ()  # the types of its attributes, or of its bounds
@@ -314,6 +315,8 @@ def read_types(connection: PostgresConnection, ids: Collection[int]) -> dict[int
         batch = {row[0]: PostgresType(*row) for row in connection.rows(TYPES, [list(ids)])}
         types |= batch
         ids = {part for data_type in batch.values() for part in data_type.contained_type_ids} - types.keys()
+    if MONEY_ID in types:
+        types[MONEY_ID] = replace(types[MONEY_ID], modifier=connection.money_scale)
     return types
 
 

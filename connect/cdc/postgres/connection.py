@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent import futures
 from contextlib import closing, contextmanager, suppress
+from functools import cached_property
 from typing import Any
 
 import psycopg
@@ -20,9 +21,10 @@ from quorumlog.connect.urls import UrlError, libpq_parameters, parse_url
 logging.getLogger("psycopg").setLevel(logging.ERROR)  # it warns of lost connections, which the capture reports
 CONNECT_S, SILENCE_S = 10, 60
 STEP_S, QUIET_S, REMIND_S = 0.2, 1.0, 10.0  # of a wait: between two calls of the observer, before and between two notices
+PLAIN_MONEY = "lc_monetary=C"
 OPTIONS = (
     # Values have the same text in copies and in the stream, whatever the settings of the server are.
-    *("intervalstyle=postgres", "extra_float_digits=3", "bytea_output=hex", "lc_monetary=C"),
+    *("intervalstyle=postgres", "extra_float_digits=3", "bytea_output=hex", PLAIN_MONEY),
     *("array_nulls=on", "row_security=off"),  # a policy causes an error instead of hiding rows
     *("statement_timeout=0", "lock_timeout=0", "idle_in_transaction_session_timeout=0"),  # a copy may take hours
     *("synchronous_commit=local", "jit=off"),
@@ -82,6 +84,13 @@ class PostgresConnection:
 
     def close(self) -> None:
         self.raw.close()
+
+    @cached_property
+    def money_scale(self) -> int:
+        """The digits after the point in the database's currency. This connection shows two for each, so another one asks."""
+        with closing(PostgresConnection(self.url.replace(f"-c {PLAIN_MONEY}", ""), self.waits)) as connection:
+            [(scale,)] = connection.rows("SELECT scale(0::money::numeric)")
+        return int(scale)
 
     def rows(self, statement: Statement, values: Sequence[object] = ()) -> list[Any]:
         """Execute a statement, and return its rows, if any."""

@@ -6,11 +6,11 @@ tables with short texts keep working.
 """
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from quorumlog.connect.cdc.compaction import CompactedTopics
-from quorumlog.connect.cdc.config import Config, matches
+from quorumlog.connect.cdc.config import Config
 from quorumlog.connect.cdc.events import RowChange
+from quorumlog.connect.cdc.findings import with_allowances
 from quorumlog.connect.cdc.postgres.catalog import GENERATED_VERSION, PostgresCatalog, SourceTable
 from quorumlog.connect.cdc.source import TableFinding
 from quorumlog.connect.wal.pgoutput import UNCHANGED
@@ -32,12 +32,7 @@ def large_value_findings(
     """Return a finding for each of these tables whose compacted topic can lose values. Raises TransientClusterError."""
     at_risk = {table.full_name: table for table in tables if _can_omit_values(table)}
     findings = [_finding(catalog, at_risk[name]) for name in compacted.among(at_risk)]
-    return [
-        replace(finding, verdict="warning")
-        if matches(config.incomplete_tables, finding.table)
-        else replace(finding, reason=f"{finding.reason} (`incomplete_tables` allows this)")
-        for finding in findings
-    ]
+    return with_allowances(findings, list(at_risk), config)
 
 
 def _can_omit_values(table: SourceTable) -> bool:

@@ -51,7 +51,9 @@ KINDS = {
     ),
     "date": named("int32", "io.debezium.time.Date", times.days_of),
     "timetz": named("string", "io.debezium.time.ZonedTime", times.zoned_time),
-    "interval": named("int64", "io.debezium.time.MicroDuration", times.interval_us),
+    "interval": replace(
+        named("int64", "io.debezium.time.MicroDuration", times.interval_us), distortion=times.interval_distortion
+    ),
 }
 
 
@@ -77,7 +79,7 @@ def kind_of(types: Mapping[int, PostgresType], type_id: int, modifier: int) -> C
         case "numeric":
             return _numeric(modifier)
         case "money":
-            return named("bytes", "org.apache.kafka.connect.data.Decimal", _money, scale="2")
+            return named("bytes", "org.apache.kafka.connect.data.Decimal", _money, scale=str(data_type.modifier))
         case "time" if 0 <= modifier <= 3:
             return named("int32", "io.debezium.time.Time", lambda text: times.time_us(text) // 1000)
         case "time":
@@ -101,8 +103,15 @@ def _array(element: ColumnType, delimiter: str) -> ColumnType:
     def convert(text: str) -> list[Any]:
         return [None if item is None else element.convert(item) for item in parse_array(text, delimiter)]
 
+    def distortion(text: str) -> str | None:
+        if text.startswith(("{{", "[")):
+            return "loses its dimensions and bounds"
+        if element.distortion is None:
+            return None
+        return next(filter(None, map(element.distortion, filter(None, parse_array(text, delimiter)))), None)
+
     unavailable = _array_placeholder(element) if element.unavailable is None else [element.unavailable]
-    return ColumnType({"type": "array", "items": {**element.schema, "optional": True}}, convert, unavailable)
+    return ColumnType({"type": "array", "items": {**element.schema, "optional": True}}, convert, unavailable, distortion)
 
 
 def _array_placeholder(element: ColumnType) -> list[Any]:
@@ -129,11 +138,19 @@ def _numeric(modifier: int) -> ColumnType:
     if modifier == -1:
         fields = [simple("scale", "int32"), simple("value", "bytes")]
         semantic = {"name": "io.debezium.data.VariableScaleDecimal", "version": 1, "doc": "Variable scaled decimal"}
-        return ColumnType({"type": "struct", "fields": fields, **semantic}, _variable_decimal, {"scale": 0, "value": MARK})
+        return ColumnType(
+            {"type": "struct", "fields": fields, **semantic}, _variable_decimal, {"scale": 0, "value": MARK}, _numeric_distortion
+        )
     precision = (modifier - 4) >> 16
     scale = (((modifier - 4) & 0x7FF) ^ 0x400) - 0x400
     # Avro needs a scale from 0 to the precision. Both numeric(3,-2) and numeric(3,5) are written with five digits.
-    return replace(decimal(max(precision, scale, precision - scale), max(scale, 0)), unavailable=MARK)
+    return replace(
+        decimal(max(precision, scale, precision - scale), max(scale, 0)), unavailable=MARK, distortion=_numeric_distortion
+    )
+
+
+def _numeric_distortion(text: str) -> str | None:
+    return None if text[-1].isdigit() else "becomes null"  # NaN and Infinity
 
 
 def _money(text: str) -> bytes:
@@ -156,20 +173,29 @@ def _timestamp(semantic: str, unit_us: int) -> ColumnType:
     def convert(text: str) -> int:
         return times.INFINITE_MS.get(text) or min(times.timestamp_us(text) // unit_us, times.INT64_MAX)
 
-    return named("int64", semantic, convert)
+    def distortion(text: str) -> str | None:
+        is_too_late = text[:6].isdigit() and convert(text) == times.INT64_MAX  # only a year with six digits can be
+        return "becomes the largest 64-bit number" if is_too_late else None
+
+    return replace(named("int64", semantic, convert), distortion=distortion)
 
 
 def _bits(length: int, *, is_varying: bool) -> ColumnType:
     if length == 1 and not is_varying:
         return plain("boolean", "1".__eq__)
     length = VARIABLE_BITS if length == -1 else length
-    return named(
+    kind = named(
         "bytes",
         "io.debezium.data.Bits",
         lambda text: int(text or "0", 2).to_bytes((len(text) + 7) // 8, "little"),
         MARK,
         length=str(length),
     )
+    return replace(kind, distortion=_varbit_distortion) if is_varying else kind
+
+
+def _varbit_distortion(text: str) -> str | None:
+    return "loses its leading zeros" if text.startswith("0") else None
 
 
 def _point(text: str) -> dict[str, Any]:
