@@ -7,7 +7,7 @@ scatter -> locate, then send to each node at once      a result or an error for 
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from contextvars import copy_context
 from functools import partial
 
@@ -322,6 +322,13 @@ class Transport:
     def _examine(self, address: str) -> Contact:
         try:
             with self._connection(address) as connection:
+                try:
+                    return examine(connection)
+                except NodeUnavailable as error:
+                    if error.finding is not ConnectionProblem.REFUSING and not isinstance(error.__cause__, ConnectionError):
+                        raise
+            # A node without a quorum closes all its connections now and then. One that wants a login closes the next one, too.
+            with closing(self._connect(address)) as connection:
                 return examine(connection)
         except NodeUnavailable as error:
             if error.is_port_closed and (reason := self.unready_reason(address)):

@@ -29,9 +29,10 @@ APIS = offering(ApiKey.DESCRIBE_QUORUM, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHE
 
 @pytest.fixture
 def serve():
-    """A function that starts a scripted server for one connection, and returns its address.
+    """A function that starts a scripted server, and returns its address.
 
     Each request gets the next response, given as a body or as raw bytes. Then the server closes the connection.
+    It serves up to two connections, because a client tries again if its first request gets no response.
     """
     listeners = []
 
@@ -39,7 +40,7 @@ def serve():
         listeners.append(listener := socket.create_server(("127.0.0.1", 0)))
 
         def run():
-            with listener.accept()[0] as connection, suppress(ConnectionError):
+            with suppress(OSError), listener.accept()[0] as connection:
                 for response in responses:
                     request = connection.recv(10_000)
                     if isinstance(response, dict):
@@ -48,11 +49,14 @@ def serve():
                     connection.sendall(len(frame).to_bytes(4) + frame if isinstance(response, dict) else response)
                 connection.recv(10_000)
 
-        threading.Thread(target=run, daemon=True).start()
+        for _ in range(2):
+            threading.Thread(target=run, daemon=True).start()
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
     yield start
     for listener in listeners:
+        with suppress(OSError):
+            listener.shutdown(socket.SHUT_RDWR)  # wakes a thread that still waits for a connection
         listener.close()
 
 
