@@ -144,7 +144,7 @@ class Configs:
         finalize = _unknown_topic_finalizer()
 
         def send(node: Node, pending: list[Resource]) -> dict[Resource, Settings | AdminError]:
-            results = self._describe(node, pending, names)
+            results = _describe(self._transport, node, pending, names)
             return {
                 _resource(result): finalize(error_in(result, str(_resource(result)))) or _settings(result) for result in results
             }
@@ -237,18 +237,7 @@ class Configs:
         The request is not retried. A large object comes in the pieces NAME.part.0, NAME.part.1, ...; a long list in several
         settings of the same name.
         """
-        (result,) = self._describe(node, [resource], [name], timeout_s)
-        entries = checked(result, str(resource)).configs
-        if len(lists := [entry.value for entry in entries if entry.name == name]) > 1:
-            return [item for text in lists for item in state_in({name: text}, name)]
-        return state_in({entry.name: entry.value for entry in entries}, name)
-
-    def _describe(
-        self, node: Node, resources: list[Resource], names: Collection[str] | None, timeout_s: float | None = None
-    ) -> Sequence[Struct]:
-        keys = None if names is None else list(names)
-        body = {"resources": [_named(resource) | {"configuration_keys": keys} for resource in resources]}
-        return tuple(self._transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results)
+        return read_reports(self._transport, resource, [name], node=node, timeout_s=timeout_s)[name]
 
     def _refuse_unknown(self, resource: Resource, names: Iterable[str]) -> None:
         """Raise InvalidInput if one of the names is not a setting of the resource."""
@@ -257,6 +246,29 @@ class Configs:
         except Refused:  # the user may change settings, but not see them
             return
         refuse_unknown(resource.kind.name.lower(), names, current)
+
+
+def read_reports(
+    transport: Transport, resource: Resource, names: Collection[str], *, node: Node = None, timeout_s: float | None = None
+) -> dict[str, Any]:
+    """Read several reports with one request, like `Configs.state`, and return them by name. Raises AdminError."""
+    (result,) = _describe(transport, node, [resource], names, timeout_s)
+    entries = checked(result, str(resource)).configs
+    values = {entry.name: entry.value for entry in entries}
+    reports = {}
+    for name in names:
+        lists = [entry.value for entry in entries if entry.name == name]
+        is_split = len(lists) > 1
+        reports[name] = [item for text in lists for item in state_in({name: text}, name)] if is_split else state_in(values, name)
+    return reports
+
+
+def _describe(
+    transport: Transport, node: Node, resources: list[Resource], names: Collection[str] | None, timeout_s: float | None = None
+) -> Sequence[Struct]:
+    keys = None if names is None else list(names)
+    body = {"resources": [_named(resource) | {"configuration_keys": keys} for resource in resources]}
+    return tuple(transport.send(ApiKey.DESCRIBE_CONFIGS, body, node=node, timeout_s=timeout_s).results)
 
 
 def changes_of(settings: Iterable[tuple[str, str]], deleted: Iterable[str]) -> list[Change]:

@@ -4,7 +4,7 @@ A setting of the topic requests a compaction or a verification. It reaches every
 """
 
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
@@ -41,7 +41,7 @@ from .observer import SILENT, Observer
 from .topics import Topics
 from .transport import Transport
 from .waiting import BLOCKED_S, STALLED_S, Stalled, Standstill
-from .wording import counted
+from .wording import counted, ids_text
 
 __all__ = [
     "BucketCheck",
@@ -337,6 +337,21 @@ def _directory(node: int, result: Struct) -> Directory:
     return Directory(node, result.log_dir, total, free, logs, str(error) if error else None)
 
 
+def full_disks(logs: Logs, nodes: Collection[int] | None = None) -> tuple[list[int], AdminError | None]:
+    """Return those of these nodes, or of all, whose disks refuse records, and why the others are not all known to have room."""
+    try:
+        directories = logs.directories((), nodes)
+    except AdminError as error:
+        return [], error
+    return sorted({directory.node for directory in directories if directory.is_full}), missing_disks(directories, nodes or ())
+
+
+def missing_disks(directories: Iterable[Directory], nodes: Collection[int]) -> AdminError | None:
+    """Return an error that names the nodes which have described no directory, or None."""
+    silent = sorted(set(nodes) - {directory.node for directory in directories})
+    return AdminError(f"there is no description of the disk of node {ids_text(silent)}") if silent else None
+
+
 def comparison_states(
     transport: Transport, topic: str, *, nodes: Iterable[int], timeout_s: float | None = None
 ) -> list[ReplicaComparison]:
@@ -345,10 +360,10 @@ def comparison_states(
     by_node = transport.try_each(
         nodes, lambda node: configs.state(Resource.topic(topic), COMPARISONS.name, node=node, timeout_s=timeout_s)
     )
-    return [comparison for entries in by_node.values() for comparison in comparisons_in(entries)]
+    return [comparison for entries in by_node.values() for comparison in _comparisons_in(entries)]
 
 
-def comparisons_in(entries: Any) -> list[ReplicaComparison]:
+def _comparisons_in(entries: Any) -> list[ReplicaComparison]:
     """Parse a node's report of comparisons. Apache Kafka has none. Raises AdminError."""
     try:
         return msgspec.convert(entries or [], list[ReplicaComparison])

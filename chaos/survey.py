@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 from quorumlog.admin import Admin, AdminError
 from quorumlog.admin.diagnosis.departure import find_verdict
-from quorumlog.admin.diagnosis.health import min_in_sync
 from quorumlog.admin.diagnosis.shared_domains import SharedDomain, crowded_partitions, partition_warnings
+from quorumlog.admin.diagnosis.state import min_in_sync
 from quorumlog.admin.errors import Unsupported, if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.moves import final_replicas

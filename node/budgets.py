@@ -4,12 +4,11 @@
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.budgets import StorageBudgets, StorageLimit
-from quorumlog.wire.reports import EXHAUSTED_LIMITS, ExhaustedLimit
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
 
 from .config import NodeConfig
 from .coordination.memory_limit import WARNING_FRACTION, MemoryLimit
@@ -18,7 +17,6 @@ from .kafka import fetch_sessions, last_fetches
 from .kafka.clients import ClientConnections
 from .kafka.fetch_sessions import FetchSessions
 from .kafka.last_fetches import LastFetches
-from .leading.reports import Reporter
 from .replication.waits import ReadWaits
 
 EXHAUSTED_FOR_S = 60.0  # after a client has last noticed the limit
@@ -110,17 +108,15 @@ class Budgets:
             ),
         ]
 
-    def reporter(self) -> Reporter:
-        return Reporter(EXHAUSTED_LIMITS, ResourceKind.BROKER, lambda _: self._exhausted())
-
-    def _exhausted(self) -> list[ExhaustedLimit]:
-        exhausted = []
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding for each limit that clients have noticed within the last minute, or soon will."""
         for usage in self.usages():
             if usage.effect:
-                exhausted.append(ExhaustedLimit(setting=usage.setting, limit=usage.limit, effect=usage.effect))
-                if usage.is_forecast:
-                    exhausted[-1]["used_percent"] = 100 * usage.used // usage.limit
-        return exhausted
+                extent = f"{100 * usage.used // usage.limit} % of" if usage.is_forecast else "up"
+                yield Check.EXHAUSTED_LIMIT.finding(
+                    f"{THIS_NODE} has used {extent} {usage.setting} ({usage.limit:,}), so {usage.effect}; "
+                    "give it more memory or files, or raise that setting"
+                )
 
     def _whole_memory(self) -> LimitUsage:
         """Return the memory of the process, which also holds what has no limit of its own, such as partitions."""

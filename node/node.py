@@ -104,11 +104,11 @@ from .replication.node_health.slow_nodes import SlowNodes
 from .replication.replicas import Replicas
 from .replication.retention import Retention
 from .replication.schedule import ChangedPartitions
-from .reports.comparisons import comparison_reporters
-from .reports.core import CoreReports, address_reporter, log_levels_reporter, variables_reporter
-from .reports.disk_uses import disk_uses_reporter, disk_warning_reporter
-from .reports.stalled_work import stalled_work_reporter
-from .reports.transactions import overdue_transactions_reporter
+from .reports.core import CoreReports, log_levels_reporter
+from .reports.disk_uses import disk_uses_reporter
+from .reports.findings import NodeFindings, Source
+from .reports.settings import setting_findings
+from .reports.transactions import transaction_findings
 from .tasks import Tasks
 
 if TYPE_CHECKING:
@@ -238,6 +238,7 @@ class Node:
         self._transactions = self._make_transactions(producer_ids, markers)
         fetch_sessions, last_fetches = fetch_caches(config, self.replicas.reads, host.rng.randint)
         self.budgets = self._make_budgets(fetch_sessions, last_fetches)
+        self.findings = self._make_findings()
         self.services = self._make_services(topic_auto_creator, producer_ids, markers, fetch_sessions, last_fetches)
         self.cluster.subscribe(self._authorizer.on_image)
 
@@ -694,6 +695,27 @@ class Node:
             transactional_ids=self._transactions.memory,
         )
 
+    def _make_findings(self) -> NodeFindings:
+        sources: dict[str, Source] = {
+            "its disk": self.space.findings,
+            "its damaged partitions": self.damage_reports.findings,
+            "its corrupt records": self.range_repairs.findings,
+            "its diverged logs": self.strays.findings,
+            "the size of its stray logs": lambda: self.strays.size_findings(self.space.total),
+            "whether replicas differ": self.replica_comparer.findings,
+            "its transactions": partial(transaction_findings, self.leading, self.config.transaction_max_timeout_ms),
+            "its compaction": self.compactor.findings,
+            "its retention": self.retention.findings,
+            "its clock": self.agreed_clock.findings,
+            "its address": self.addresses.findings,
+            "its limits": self.budgets.findings,
+            "its settings": partial(setting_findings, self.cluster, self.host.unknown_variables),
+        }
+        features = {f"the feature {feature.TITLE!r}": feature for feature in self.features}
+        sources |= {subject: feature.findings for subject, feature in features.items()}
+        preparations = {subject: feature.prepare_findings for subject, feature in features.items()}
+        return NodeFindings(self.config.node_id, self.cluster, sources, preparations)
+
     def _make_services(
         self,
         topic_auto_creator: TopicAutoCreator,
@@ -759,22 +781,16 @@ class Node:
             self.compactor,
             self.scrubber,
             self.range_repairs,
-            self.damage_reports,
+            self.replica_comparer,
             self.strays,
             self.controller_client,
             self._disk_activity,
         )
         return [
             *core.reporters(),
-            *comparison_reporters(self.leading, self.replica_comparer),
-            overdue_transactions_reporter(self.leading, config.transaction_max_timeout_ms),
-            self.budgets.reporter(),
+            self.findings.reporter(),
             log_levels_reporter(self.log_levels),
-            address_reporter(self.addresses),
             disk_uses_reporter(self.space, host.occupied, self._workers["disk uses"]),
-            disk_warning_reporter(self.space),
-            stalled_work_reporter(self.compactor, self.retention),
-            variables_reporter(host.unknown_variables),
             final_ends_reporter(self.leading, self._transactions, self._is_fresh),
             *self.features.reporters(),
         ]

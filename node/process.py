@@ -220,6 +220,7 @@ def _make_telemetry(node: Node, certificates: Certificates, schema_routes: Schem
         dispatcher=node.dispatcher,
         clients=node.clients,
         budgets=node.budgets,
+        findings=node.findings,
         decisions=decisions,
         starvation=Starvation(node.host.clock.now, session_timeout_s=node.config.session_timeout_ms / 1000),
         is_controller=lambda: node.controller is not None and node.controller.is_active,

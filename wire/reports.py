@@ -238,9 +238,9 @@ def forks_in(report: Lineage) -> tuple[Fork, ...]:
 
 LINEAGE = ReportName[Lineage]("quorumlog.lineage")  # also of a subscription, for its topic
 COMPACTIONS = ReportName[list[Compaction]]("quorumlog.compaction.state")
-CORRUPT_RECORDS = ReportName[list[CorruptRecords]]("quorumlog.corrupt.records")  # a node has a sample of them, too
+CORRUPT_RECORDS = ReportName[list[CorruptRecords]]("quorumlog.corrupt.records")
 VERIFICATIONS = ReportName[list[Verification]]("quorumlog.scrub.state")
-COMPARISONS = ReportName[list[ReplicaComparison]]("quorumlog.comparison.state")  # a node has some that differ, too
+COMPARISONS = ReportName[list[ReplicaComparison]]("quorumlog.comparison.state")
 BUCKET_CHECKS = ReportName[list[BucketCheck]]("quorumlog.remote.scrub.state")
 TIERS = ReportName[list[ReplicaTier]]("quorumlog.remote.state")
 WAITING_COUNTS = ReportName[list[Waiting]]("quorumlog.delay.state")
@@ -295,15 +295,6 @@ class SetAside(TypedDict):
     reason: str
 
 
-class ExhaustedLimit(TypedDict):
-    """A limit on a node's memory or files that clients have noticed within the last minute."""
-
-    setting: str
-    limit: int
-    effect: str
-    used_percent: NotRequired[int]  # only in a warning before the limit is reached
-
-
 class NodeLocation(TypedDict):
     host: str | None
     rack: str | None
@@ -345,18 +336,6 @@ class BrokenLinkReport:
 
 
 @dataclass(frozen=True, slots=True)
-class OverdueTransaction:
-    """An open transaction whose producer has not written to the partition for longer than the node's longest timeout."""
-
-    topic: str
-    partition: int
-    producer_id: int
-    start_offset: int
-    idle_ms: int
-    timeout_max_ms: int
-
-
-@dataclass(frozen=True, slots=True)
 class DiskUses:
     """The bytes of a node's disk by their use. They add up to its size."""
 
@@ -374,33 +353,13 @@ class DiskUses:
     free: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class StalledWork:
-    """Background work on a log that makes no progress."""
-
-    work: str  # compaction or retention
-    topic: str
-    partition: int
-    problem: str
-
-
 STORE = ReportName[ObjectStoreReport]("quorumlog.remote.store")
 FACTS = ReportName[NodeReport]("quorumlog.node.facts")
 LOG_LEVELS = ReportName[LogLevelsReport]("quorumlog.node.log.levels")
-REFUSED_ADDRESS = ReportName[dict[str, str]]("quorumlog.node.refused.address")  # `problem`, if the quorum has refused it
-UNKNOWN_VARIABLES = ReportName[dict[str, str]]("quorumlog.node.unknown.variables")  # advice, by the name of the variable
-EXHAUSTED_LIMITS = ReportName[list[ExhaustedLimit]]("quorumlog.node.exhausted.shares")
 PLACES = ReportName[dict[str, NodeLocation]]("quorumlog.node.places")  # by node id
-CLOCK = ReportName[dict[str, int]]("quorumlog.node.clock")  # "ahead_ms" of the other nodes' clocks; absent unless they disagree
-# "led": the number of damaged partitions that the node leads; "diverged": of the logs with committed records under stray/
-DAMAGE = ReportName[dict[str, int]]("quorumlog.node.damage")
-OVERDUE_TRANSACTIONS = ReportName[list[OverdueTransaction]]("quorumlog.node.overdue.transactions")  # the most overdue ones
 DISK_ACTIVITY = ReportName[DiskActivityReport]("quorumlog.node.disk.activity")
 DISK_USES = ReportName[DiskUses]("quorumlog.node.disk.uses")
-DISK_WARNING = ReportName[dict[str, str]]("quorumlog.node.disk.warning")  # its `problem`, while the disk refuses records
-STALLED_WORK = ReportName[list[StalledWork]]("quorumlog.node.stalled.work")  # for some of the logs
 SET_ASIDE = ReportName[list[SetAside]]("quorumlog.node.set.aside")
-LOST_REPLICAS = ReportName[dict[str, int]]("quorumlog.node.lost.replicas")  # the original replication factor, by topic
 PROBATIONS = ReportName[dict[str, str]]("quorumlog.node.probations")  # the evidence, by node id
 BROKEN_LINKS = ReportName[list[BrokenLinkReport]]("quorumlog.node.broken.links")
 BALANCE = ReportName[dict[str, Any]]("quorumlog.balance.state")  # the fields of the controller's reply to DescribeBalance
@@ -620,24 +579,6 @@ class DeliveriesReport(TypedDict):
     blocking_keys: NotRequired[list[BlockingKeyReport]]
 
 
-@dataclass(frozen=True, slots=True)
-class ShareLossReport:
-    """The number of offsets in a topic that were deleted before a share group finished them, since the group's last reset.
-
-    `now_ms` is the time on the coordinator.
-    """
-
-    group: str
-    topic: str
-    offsets: int
-    noticed_ms: int  # when the latest loss was noticed
-    now_ms: int
-
-    @property
-    def age_s(self) -> float:
-        return max(0, self.now_ms - self.noticed_ms) / 1000
-
-
 class BusyWorkers(TypedDict):
     """The number of queue workers that currently hold a job from one node."""
 
@@ -646,15 +587,7 @@ class BusyWorkers(TypedDict):
     of_tenants: NotRequired[dict[str, int]]  # both numbers for the queues of tenants alone, if they have such workers
 
 
-class AbandonedQueue(TypedDict):
-    """A queue whose oldest unfinished job is more than a week old."""
-
-    name: str
-
-
 BUSY_WORKERS = ReportName[BusyWorkers]("quorumlog.share.workers")  # of a broker
-LOSSES = ReportName[list[ShareLossReport]]("quorumlog.share.losses")  # of a broker, for the groups that it coordinates
-ABANDONED_QUEUES = ReportName[list[AbandonedQueue]]("quorumlog.share.abandoned")  # of a broker, likewise
 DELIVERIES = ReportName[list[DeliveriesReport]]("quorumlog.share.deliveries")
 UNFINISHED = ReportName[dict[str, int | None]](
     "quorumlog.share.unfinished"

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
-from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.wording import about_partitions, amount, join_limited
 
@@ -32,6 +31,6 @@ def missing_copy_warnings(admin: Admin, state: State) -> Iterator[str]:
 
 
 def _default_factor(admin: Admin, node: int) -> int:
-    """Return the number of replicas that a new topic gets, or 0 if the user may not know it."""
-    settings = if_permitted(lambda: admin.configs.describe(Resource.broker(node), [DEFAULT_FACTOR])) or {}
+    """Return the number of replicas that a new topic gets. Raises AdminError."""
+    settings = admin.configs.describe(Resource.broker(node), [DEFAULT_FACTOR])
     return int(values_of(settings).get(DEFAULT_FACTOR) or 0)

@@ -15,8 +15,7 @@ from quorumlog.admin.wording import about_partitions, counted
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.reports import BUSY_WORKERS
 
-from .health import min_in_sync
-from .state import read_state
+from .state import min_in_sync, read_state
 
 __all__ = ["Verdict", "find_verdict"]
 

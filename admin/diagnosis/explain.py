@@ -6,16 +6,14 @@ from dataclasses import replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.errors import if_permitted
-from quorumlog.admin.logs import comparison_states, replica_states
+from quorumlog.admin.logs import comparison_states, full_disks, replica_states
 from quorumlog.admin.moves import LISTS, RATES
 from quorumlog.admin.node_states import TIMEOUT_S
 from quorumlog.wire import reports
 from quorumlog.wire.ids import TopicPartition
 
 from .causes import Facts, Replica
-from .health import MIN_IN_SYNC
-from .state import read_state
+from .state import MIN_IN_SYNC, read_state
 
 GROWTH_INTERVAL_S = 1.0
 THROTTLED, RATE = LISTS[1], RATES[1]  # of followers
@@ -55,19 +53,13 @@ def read_facts(admin: Admin, place: TopicPartition) -> Facts:
         min_in_sync=int(settings[MIN_IN_SYNC]),
         slow=state.slow,
         broken_links=state.broken_links,
-        full=[] if topic.is_internal else _full_nodes(admin, responding),
+        full=[] if topic.is_internal else full_disks(admin.logs, responding)[0],
         corrupt=[records for records in corrupt if records.partition == place.partition],
         stalled_repairs=[
             replica.node for replica in verifications if replica.partition == place.partition and replica.is_irreplaceable
         ],
         difference=next((comparison.difference for comparison in comparisons if comparison.partition == place.partition), None),
     )
-
-
-def _full_nodes(admin: Admin, nodes: Sequence[int]) -> list[int]:
-    """Return those of the nodes whose disks refuse records; none if the user may not know."""
-    directories = if_permitted(lambda: admin.logs.directories((), nodes)) or []
-    return [directory.node for directory in directories if directory.is_full]
 
 
 def _growing(admin: Admin, partition: TopicPartition, nodes: Sequence[int]) -> dict[int, Replica]:

@@ -11,14 +11,12 @@ from quorumlog.admin.wording import join_limited
 from .state import State
 
 
-def missing_voter_warnings(admin: Admin, state: State) -> list[str]:
-    """Return a warning for each voter that is no registered node. Raises AdminError."""
-    if not admin.nodes.services():  # the voters of Kafka need not be brokers
-        return []
+def missing_voter_warnings(state: State) -> list[str]:
+    """Return a warning for each voter that is no registered node."""
     registered = {node.id for node in state.summary.nodes}
     return [
         f"voter {voter} is not registered, and counts as a failed one; start it, or run `quorumlog quorum remove {voter}`"
-        for voter in admin.quorum.voters()
+        for voter in state.voters
         if voter not in registered
     ]
 

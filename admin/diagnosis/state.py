@@ -6,18 +6,21 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import NotFound
+from quorumlog.admin.configs import ALL_BROKERS, Resource, read_reports
+from quorumlog.admin.errors import AdminError, NotFound, Unavailable, if_permitted, partly
+from quorumlog.admin.json_values import typed
 from quorumlog.admin.metadata import Broker, Metadata, Partition, Topic
 from quorumlog.admin.moves import Move
 from quorumlog.admin.nodes import Host, NodeGroup, ids_of
-from quorumlog.admin.quorum import members_of
+from quorumlog.admin.quorum import members_of, voters_of
 from quorumlog.admin.transport import in_parallel
 from quorumlog.admin.wording import ids_text
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.reports import BrokenLinkReport
+from quorumlog.wire.reports import BROKEN_LINKS, PROBATIONS, BrokenLinkReport
 
 INTERNAL = "__"  # how names of internal topics begin
 PROBE_TIMEOUT_S = 1.5
+MIN_IN_SYNC = "min.insync.replicas"  # `quorumlog.metadata` is too slow to import for a command that scripts repeat
 
 Condition = Literal["up", "fenced", "down", "no answer"]
 
@@ -66,7 +69,7 @@ class Summary:
 class State:
     """The observed state of a cluster: its summary, topics, moves and slow nodes.
 
-    `complaint` says why there is no quorum. Moves and slow nodes are known only to a user who may describe the cluster.
+    `complaint` says why there is no quorum. Voters, moves and slow nodes are known only to a user who may describe the cluster.
     """
 
     summary: Summary
@@ -75,6 +78,7 @@ class State:
     topics: Mapping[str, Topic] = field(default_factory=dict)
     slow: Mapping[int, str] = field(default_factory=dict)  # nodes on probation, with the evidence
     broken_links: Sequence[BrokenLinkReport] = ()
+    voters: Sequence[int] = ()
 
     @property
     def up(self) -> set[int]:
@@ -99,19 +103,43 @@ def read_state(admin: Admin) -> State:
     Raises AdminError if no node answers. Without a quorum, a client with `needs_quorum=False` gets the last known state.
     """
     transport = admin.transport
-    transport.renew_contact()
-    metadata = admin.metadata()
-    brokers = list(admin.nodes.all().values())
-    contact = transport.contact()
+    complaint = transport.renew_contact().complaint
+    try:
+        metadata = admin.metadata()
+        brokers = list(admin.nodes.all().values())
+        contact = transport.contact()
+    except Unavailable as error:
+        if complaint is None:
+            raise
+        raise Unavailable(complaint) from error  # a node without a quorum withholds its metadata for seconds at a time
     answers = in_parallel(lambda broker: transport.responds(broker.address, PROBE_TIMEOUT_S), brokers)
     responding = {broker.id for broker, responds in zip(brokers, answers, strict=True) if responds}
     if contact.controller is None:  # there is none, or the user may not describe the cluster
         controller = None if contact.complaint else metadata.controller
         summary = summarize(metadata, brokers, responding, controller, has_quorum=contact.complaint is None)
         return State(summary, contact.complaint, topics=metadata.topics)
-    uncounted = [member.id for member in members_of(admin.quorum.response(), ()) if member.role == "uncounted"]
+    members = members_of(admin.quorum.response(), ())
+    uncounted = [member.id for member in members if member.role == "uncounted"]
     summary = summarize(metadata, brokers, responding, contact.controller, uncounted=uncounted)
-    return State(summary, None, admin.moves.all(), metadata.topics, admin.nodes.on_probation(), admin.nodes.broken_links())
+    return State(summary, None, admin.moves.all(), metadata.topics, *_slow_nodes_and_broken_links(admin), voters_of(members))
+
+
+def _slow_nodes_and_broken_links(admin: Admin) -> tuple[dict[int, str], list[BrokenLinkReport]]:
+    """Read both with one request. They are empty if the user may not see them."""
+    transport = admin.transport
+    names = (PROBATIONS.name, BROKEN_LINKS.name)
+    reports = if_permitted(lambda: transport.persist(lambda: read_reports(transport, ALL_BROKERS, names))) or {}
+    slow = {int(node): evidence for node, evidence in (reports.get(PROBATIONS.name) or {}).items()}
+    return slow, [typed(BrokenLinkReport, entry) for entry in reports.get(BROKEN_LINKS.name) or ()]
+
+
+def min_in_sync(admin: Admin, topics: Iterable[str]) -> tuple[dict[str, int], list[AdminError]]:
+    """Return `min.insync.replicas` of each topic, and the errors for topics that are deleted or hidden from the user."""
+    described, errors = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [MIN_IN_SYNC]))
+    values = {
+        topic.name: int(settings[MIN_IN_SYNC].value or 1) for topic, settings in described.items() if MIN_IN_SYNC in settings
+    }
+    return values, list(errors.values())
 
 
 def summarize(

@@ -3,7 +3,7 @@
 from collections import defaultdict
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import AdminError, if_offered, partly
+from quorumlog.admin.errors import partly
 from quorumlog.admin.subscriptions.stored import DENIED, DISABLED, RUNNING, StoredSubscription, visible_subscriptions
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.subscription import lost_position
@@ -17,19 +17,11 @@ STOPPED = {
 
 
 def subscription_warnings(admin: Admin, state: State) -> list[str]:
-    """Return warnings about push subscriptions that do not deliver, one for each cause.
-
-    The check is skipped while its requests would have to wait for a node or a coordinator.
-    """
-    if state.complaint or state.summary.leaderless or any(node.state == "no answer" for node in state.summary.nodes):
-        return []
-    try:
-        subscriptions = if_offered(lambda: visible_subscriptions(admin)) or []
-        running = [candidate.name for candidate in subscriptions if candidate.state == RUNNING]
-        groups = partly(lambda: admin.groups.find_each(running))[0] if running else {}
-        starts = partly(lambda: admin.shares.starts(running))[0] if running else {}
-    except AdminError as error:
-        return [f"the push subscriptions cannot be read: {error}"]
+    """Return warnings about push subscriptions that do not deliver, one for each cause. Raises AdminError."""
+    subscriptions = visible_subscriptions(admin)
+    running = [candidate.name for candidate in subscriptions if candidate.state == RUNNING]
+    groups = partly(lambda: admin.groups.find_each(running))[0] if running else {}
+    starts = partly(lambda: admin.shares.starts(running))[0] if running else {}
     unserved = {name for name, group in groups.items() if group is None or not group.members}
     names = defaultdict[str, list[str]](list)
     for subscription in subscriptions:

@@ -20,15 +20,18 @@ CHECK_S = 1.0
 @wait_option(help="Wait for a healthy cluster, at most for DURATION.")
 @click.option("--watch", is_flag=True, help="Print each change, until Ctrl-C.")
 @click.option("--nodes", "nodes_min", type=click.IntRange(min=1), default=None, help="The number of nodes that must be up.")
+@click.option("--allow-unchecked", is_flag=True, help="Succeed also if permissions or old nodes prevent some checks.")
 @bootstrap_option
 @output_option
-def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_servers: Servers, output: str) -> None:
+def health(
+    wait_s: float | None, watch: bool, nodes_min: int | None, allow_unchecked: bool, bootstrap_servers: Servers, output: str
+) -> None:
     """Say whether the cluster is healthy, and if not, why. The exit status is 0 or 1.
 
     A cluster is healthy if it has a quorum, all known nodes are up and reach each other, none is slow, and each partition has
     a leader and all its replicas in sync. With tiered storage, the object store must work. No partition of a mirror may have
     stopped, and no former primary may have records that the new one lacks. No log may be damaged, no transaction may hang,
-    and no records may be refused for lack of space or at a limit.
+    and no records may be refused for lack of space or at a limit. A cluster that could not be checked in full is not healthy.
     Partitions that move to other nodes, and the lag of mirrors, are shown; they do not make the cluster unhealthy.
 
     \b
@@ -42,11 +45,13 @@ def health(wait_s: float | None, watch: bool, nodes_min: int | None, bootstrap_s
         with contextlib.suppress(KeyboardInterrupt):
             _watch(admin, nodes_min or 0, output)
         return
-    result = poll(
-        lambda: check_health(admin, nodes_min or 0), lambda health: health.healthy, timeout_s=wait_s or 0, pause_s=CHECK_S
-    )
+
+    def passes(result: Health) -> bool:
+        return result.healthy or (allow_unchecked and not result.reasons)
+
+    result = poll(lambda: check_health(admin, nodes_min or 0), passes, timeout_s=wait_s or 0, pause_s=CHECK_S)
     print_result(output, plain(result), *_lines(result))
-    if not result.healthy:
+    if not passes(result):
         click.get_current_context().exit(1)
 
 
@@ -66,12 +71,14 @@ def _watch(admin: Admin, nodes_min: int, output: str) -> None:
 
 
 def _lines(result: Health) -> list[str]:
-    """Return the health as lines of text: the verdict, then each reason, warning, move and mirror."""
-    verdict = (
-        f"healthy: {counted(len(result.nodes), 'node')}, {counted(result.partitions or 0, 'partition')}, all in sync"
-        if result.healthy
-        else "not healthy:"
-    )
+    """Return the health as lines of text: the verdict, then each reason, omitted check, warning, move and mirror."""
+    size = f"{counted(len(result.nodes), 'node')}, {counted(result.partitions or 0, 'partition')}"
+    if result.healthy:
+        verdict = f"healthy: {size}, all in sync"
+    elif result.reasons:
+        verdict = "not healthy:"
+    else:
+        verdict = f"not fully checked: {size}, no fault found; --allow-unchecked accepts this"
     moving = [f"moving: {partition} to {','.join(map(str, nodes))}" for partition, nodes in result.moving.items()]
     lags = []
     for name, lag in result.mirrors.items():
@@ -81,6 +88,7 @@ def _lines(result: Health) -> list[str]:
     return [
         verdict,
         *(f"- {reason}" for reason in result.reasons),
+        *(f"not checked: {subject}" for subject in result.unchecked),
         *(f"warning: {warning}" for warning in result.warnings),
         *moving,
         *lags,

@@ -15,9 +15,9 @@ tests:
       - {series: 'quorumlog_isr_shrinks_total{instance="node-1:9292"}', values: "0x30 40x30"}
       - {series: 'quorumlog_isr_expands_total{instance="node-1:9292"}', values: "0x33 40x30"}
       - {series: 'quorumlog_partitions_damaged{instance="node-1:9292"}', values: "0x60"}
-      - {series: 'quorumlog_partitions_differing{instance="node-1:9292"}', values: "0x60"}
-      - {series: 'quorumlog_logs_diverged{instance="node-1:9292"}', values: "0x60"}
-      - {series: 'quorumlog_disk_low{instance="node-1:9292"}', values: "0x60"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="differing-replicas", severity="critical"}', values: "0x60"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="records-set-aside", severity="critical"}', values: "0x60"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="full-disk", severity="critical"}', values: "0x60"}
       - {series: 'quorumlog_disk_free_bytes{instance="node-1:9292"}', values: "8000000-100x60"}
       - {series: 'quorumlog_disk_size_bytes{instance="node-1:9292"}', values: "10000000x60"}
       - {series: 'quorumlog_starved{instance="node-1:9292"}', values: "0x60"}
@@ -126,20 +126,20 @@ tests:
   - name: ReplicasDiffer
     interval: 1m
     input_series:
-      - {series: 'quorumlog_partitions_differing{instance="node-1:9292"}', values: "0x5 1x5"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="differing-replicas", severity="critical"}', values: "0x5 1x5"}
     promql_expr_test:
       - {expr: *firing, eval_time: 4m, exp_samples: []}
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="ReplicasDiffer"}', value: 1}]}
   - name: CommittedRecordsSetAside
     interval: 1m
     input_series:
-      - {series: 'quorumlog_logs_diverged{instance="node-1:9292"}', values: "0x5 1x5"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="records-set-aside", severity="critical"}', values: "0x5 1x5"}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="CommittedRecordsSetAside"}', value: 1}]}
   - name: DiskLow
     interval: 1m
     input_series:
-      - {series: 'quorumlog_disk_low{instance="node-1:9292"}', values: "1x1"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="full-disk", severity="critical"}', values: "1x1"}
     promql_expr_test:
       - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="DiskLow"}', value: 1}]}
   - name: DiskFillsInAWeek
@@ -203,7 +203,7 @@ tests:
   - name: RecordsMissingInBucket
     interval: 1m
     input_series:
-      - {series: 'quorumlog_remote_lost{instance="node-1:9292"}', values: "1x2"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="bucket-loss", severity="critical"}', values: "1x2"}
     promql_expr_test:
       - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="RecordsMissingInBucket"}', value: 1}]}
   - name: MirrorStopped
@@ -294,3 +294,13 @@ tests:
       - {series: 'process_max_fds{job="quorumlog", instance="node-1:9292"}', values: "1000x10"}
     promql_expr_test:
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="FewFileDescriptors"}', value: 1}]}
+  - name: NodeFinding
+    interval: 1m
+    input_series:
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="wrong-clock", severity="critical"}', values: "1x20"}
+      - {series: 'quorumlog_findings{instance="node-1:9292", check="deleted-jobs", severity="warning"}', values: "1x20"}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: []}
+      - expr: 'count by (alertname, check, severity) (ALERTS{alertstate="firing", alertname!="ClusterMissing"})'
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="NodeFinding", check="wrong-clock", severity="critical"}', value: 1}]

@@ -1,7 +1,10 @@
 """The clock for everything that a node deletes or expires by time."""
 
+from collections.abc import Iterator
+
 from quorumlog.host.ports import Clock
 from quorumlog.partitions.log.retention import NOTHING_EXPIRED_MS
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
 
 from .agreement import Agreement, CheckedTime
 
@@ -24,6 +27,13 @@ class AgreedClock:
     def error_ms(self) -> int | None:
         """How far this node's clock was ahead of the others when it was last compared; None unless it disagreed."""
         return self._agreement.error_ms
+
+    def findings(self) -> Iterator[NodeFinding]:
+        if (error_ms := self.error_ms) is not None:
+            yield Check.WRONG_CLOCK.finding(
+                f"the clock of {THIS_NODE} is {abs(error_ms) // 1000} s {'ahead of' if error_ms > 0 else 'behind'} "
+                "those of other nodes, so it deletes nothing by time; synchronize the clocks"
+            )
 
     def read(self) -> CheckedTime:
         """Return the time together with the permission to delete by it."""

@@ -10,7 +10,7 @@ ReplicaCompaction.end
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from typing import Any
 
 from quorumlog.host.ports import KVStore, Worker
@@ -19,6 +19,7 @@ from quorumlog.partitions.compaction.compaction import RunningPass
 from quorumlog.partitions.compaction.job import CleanedLog
 from quorumlog.partitions.log.scan import DamagedBatch
 from quorumlog.partitions.partition import Partition
+from quorumlog.wire.findings import ITEMS, THIS_NODE, Check, NodeFinding
 
 from ..clocks.agreed_clock import AgreedClock
 from ..replication.effects import PartitionListener
@@ -176,6 +177,14 @@ class Compactor(PartitionListener):
         if self.threads < 1:
             return "log.cleaner.threads is 0"
         return partition.compaction.obstacle() or self.problems.get(partition, "")
+
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding for each stalled log. The first log of a topic gives the reason for all its logs."""
+        problems: dict[str, str] = {}
+        for partition, problem in self.stalled().items():
+            topic = partition.tp.topic
+            text = f"on {THIS_NODE}, the compaction of {ITEMS} makes no progress: {problems.setdefault(topic, problem)}"
+            yield Check.STALLED_COMPACTION.finding(text, item=str(partition.tp), topic=topic)
 
     def stalled(self) -> dict[Partition, str]:
         """Return the logs whose last pass has failed, or that have needed one for long, each with the reason.

@@ -12,7 +12,7 @@ has moved sends it to the nodes that are out of service, since these may search 
 import asyncio
 import json
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 
 from quorumlog.host.ports import KVStore, PeerGone, Peers, PeerStream, WriteBatch
 from quorumlog.host.sleep import sleep
@@ -20,6 +20,7 @@ from quorumlog.metadata.image import Image
 from quorumlog.metadata.records import Record
 from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
 from quorumlog.wire.ids import NodeId
 
 from ..config.address import Address, ConfigError, parse_address
@@ -90,6 +91,11 @@ class VoterAddresses:
     def start(self) -> None:
         self._peers.serve_call(METHOD, self._on_call)
         self._use_best({*self._configured, *self._named_by_others})
+
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding if this voter's `peer_advertised` has not worked. The others may still reach it at its old one."""
+        if self.problem:
+            yield Check.REFUSED_ADDRESS.finding(f"{THIS_NODE}: {self.problem}")
 
     def of(self, node_id: NodeId) -> Address | None:
         """Return the address at which the node listens for other nodes, or None if it is unknown."""

@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 from quorumlog.host.ports import Peers
 from quorumlog.security.authorizer import Authorizer
 from quorumlog.security.client import Client
+from quorumlog.wire.findings import NodeFinding
 
 from ..clocks.clocks import Clocks
 from ..config import NodeConfig
@@ -45,7 +46,7 @@ class NodeParts:
 
 
 class NodeFeature:
-    """The base class of a node's features, with hooks for metrics, reports, clients, startup and shutdown.
+    """The base class of a node's features, with hooks for metrics, findings, reports, clients, startup and shutdown.
 
     The node creates one instance of each subclass from its `NodeParts`. The constructor adds the feature's steps and partition
     tasks to `parts.leading`. A subclass overrides what it needs. The node calls `start`, and at shutdown `prepare_stop`, `stop`
@@ -61,6 +62,13 @@ class NodeFeature:
     def observers(self) -> Mapping[str, Observe]:
         """Return a callback for each of the feature's metrics that reads its current values, by metric name."""
         return {}
+
+    async def prepare_findings(self) -> None:
+        """Do the part of `measure` that the feature's findings need. A client's request for them calls it instead."""
+
+    def findings(self) -> Iterable[NodeFinding]:
+        """Return what is wrong with the feature on this node, for `cluster health`, the console and the alerts."""
+        return ()
 
     def reporters(self) -> Iterable[Reporter]:
         """Return the reporters through which the feature serves its reports in DescribeConfigs."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorumlog.host.sleep import sleep
@@ -10,6 +11,8 @@ from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.partitions.repair.health import WAITS_S, DamageKind, Event, Health
 from quorumlog.partitions.results import Damage
 from quorumlog.wire.errors import ClusterError
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
+from quorumlog.wire.wording import counted
 
 from ..controller.broker_session import BrokerSession
 from ..controller.client import ControllerClient
@@ -44,10 +47,13 @@ class DamageReports(PartitionListener):
         """Whether the controller has yet to learn of a damaged replica, and could therefore elect it."""
         return any(partition.status.health in (Health.PATCHING, Health.UNREPORTED) for partition in self._damaged)
 
-    @property
-    def led_count(self) -> int:
-        """The number of damaged partitions that this node leads. They refuse records."""
-        return sum(partition.damage is not None and partition.role is ReplicaRole.LEADER for partition in self._damaged)
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding if this node leads damaged partitions, which it does if no other replica is complete."""
+        count = sum(partition.damage is not None and partition.role is ReplicaRole.LEADER for partition in self._damaged)
+        if count:
+            yield Check.DAMAGED_LEADER.finding(
+                f"{THIS_NODE} leads {counted(count, 'damaged partition')}, without a complete replica; its log has the names"
+            )
 
     def on_damaged(self, partition: Partition) -> None:
         status = partition.status

@@ -17,7 +17,7 @@ Otherwise the repair is *stalled*: it is reported and tried again, until a copy 
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import assert_never
 
@@ -34,7 +34,9 @@ from quorumlog.partitions.repair.steps import Faults, RepairSteps, Securing
 from quorumlog.partitions.repair.surveying import NotPatched
 from quorumlog.partitions.results import CorruptRange, Damage
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.findings import Check, NodeFinding
 from quorumlog.wire.ids import Offset
+from quorumlog.wire.reports import CorruptRecords
 
 from ..replication.effects import PartitionListener
 from ..replication.replicas import Replicas
@@ -50,6 +52,7 @@ from .strays import Strays
 logger = logging.getLogger(__name__)
 
 RETRY_PAUSE_MIN_S, RETRY_PAUSE_MAX_S = 0.1, 5.0
+FINDINGS_MAX = 20
 OUTDATED_MAX = 8  # attempts in a row that a change of the log has interrupted; then the repair counts as stalled
 
 
@@ -122,6 +125,22 @@ class RangeRepairs(PartitionListener):
         """Return why the partition's repair is stalled, or an empty string."""
         repair = self._repairs.get(partition)
         return "" if repair is None else repair.problem
+
+    def corrupt_records(self, partition: Partition) -> list[CorruptRecords]:
+        problem = self.problem_of(partition)
+        return [
+            CorruptRecords(*partition.tp, partition.node_id, corrupt.start_offset, corrupt.end_offset, problem)
+            for corrupt in self.ranges_of(partition)
+        ]
+
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding for the first corrupt range of some partitions."""
+        for partition in self.corrupt_partitions()[:FINDINGS_MAX]:
+            records = self.corrupt_records(partition)[0]
+            remedy = f"see `quorumlog partitions give-up {records.topic} --dry-run`"
+            progress = f"cannot be repaired: {records.problem}; {remedy}" if records.problem else "are being repaired"
+            text = f"{records} on node {records.node} are corrupt, and {progress}"
+            yield Check.CORRUPT_RECORDS.finding(text, topic=records.topic)
 
     def is_at_work(self, partition: Partition) -> bool:
         return partition in self._repairs and not self.problem_of(partition)

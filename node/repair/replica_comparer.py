@@ -14,7 +14,7 @@ replica is right.
 
 import asyncio
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from uuid import UUID
@@ -28,6 +28,7 @@ from quorumlog.partitions.repair.differences import Bounds, Comparison, Comparis
 from quorumlog.partitions.repair.digests import Digest, Part
 from quorumlog.proto import digests_pb2 as pb
 from quorumlog.proto.digests_pb2 import ComparisonResult, DigestRequest, DigestResponse
+from quorumlog.wire.findings import ITEMS, PARTITION_COUNT, Check, NodeFinding
 from quorumlog.wire.ids import LeaderEpoch, NodeId, PartitionEpoch
 from quorumlog.wire.reports import ReplicaComparison
 
@@ -41,6 +42,7 @@ from .scrubber import AT_ONCE_MAX
 
 logger = logging.getLogger(__name__)
 
+DIFFERENCES_MAX = 20  # among the findings
 STORE_METHOD = "StoreComparison"
 CALL_TIMEOUT_S = 10.0
 FAILURES_MAX = 8  # iterations in a row that a replica has failed; then it is left out
@@ -135,6 +137,20 @@ class ReplicaComparer:
         reports = [self.report(partition) for partition in dict.fromkeys([*unsettled, *running])]
         problems = [report for report in reports if report.difference is not None or report.is_overdue]
         return sorted(problems, key=lambda report: report.difference is None)
+
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding for some led partitions whose replicas differ, and for each one whose comparison is overdue."""
+        overdue = (
+            f"{PARTITION_COUNT} with in-sync replicas whose comparison is overdue: {ITEMS}; "
+            "`quorumlog partitions verify TOPIC --wait` compares them, or gives the reason"
+        )
+        for position, report in enumerate(self.problems()):
+            name = f"{report.topic}-{report.partition}"
+            if report.difference is not None and position < DIFFERENCES_MAX:
+                text = f"the replicas of {name} differ: {report.difference}; see ReplicasDiffer in the runbook"
+                yield Check.DIFFERING_REPLICAS.finding(text, topic=report.topic)
+            if report.is_overdue:
+                yield Check.OVERDUE_COMPARISON.finding(overdue, item=name, topic=report.topic)
 
     def report(self, partition: Partition) -> ReplicaComparison:
         """Describe the last comparison of a partition that this node leads."""

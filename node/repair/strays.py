@@ -6,7 +6,7 @@ Only tails, which a node saves as a precaution, are deleted without an operator:
 import asyncio
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from itertools import count
 from typing import Any
@@ -16,7 +16,9 @@ from quorumlog.host.sleep import sleep
 from quorumlog.partitions.log.directory import LOGS_DIRECTORY
 from quorumlog.partitions.log.segment import base_offset_of, file_name
 from quorumlog.partitions.repair.saved_records import SavedRecords
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
 from quorumlog.wire.reports import SetAside
+from quorumlog.wire.wording import counted
 
 from ..clocks.agreed_clock import AgreedClock
 from ..tasks import Tasks, cancel_and_wait
@@ -38,6 +40,7 @@ TAIL_KEPT_MS = 7 * 24 * 3_600_000
 TAIL_BYTES_MAX = 1 << 30  # of all tails, except that the newest one always stays
 TAILS_MAX = 4_000
 EXPIRY_INTERVAL_S = 3600.0
+LARGE_BYTES, LARGE_FRACTION = 1 << 30, 0.05  # stray logs are large from either one on; the fraction is of the disk
 
 
 class Strays:
@@ -52,6 +55,7 @@ class Strays:
         self._agreed_clock = agreed_clock
         self._tasks = tasks
         self._tail_sizes: dict[str, int] = {}  # a saved tail never changes, so its size is read only once
+        self._log_sizes: dict[str, int] = {}  # likewise, of the other logs
         self._expiry: asyncio.Task[None] | None = None  # runs while there are tails
         self._is_closing = False
 
@@ -81,6 +85,34 @@ class Strays:
             if is_diverged(name) and (parsed := parse_stray_name(name)) is not None
         ]
 
+    def findings(self) -> Iterator[NodeFinding]:
+        if diverged := self.diverged_count():
+            yield Check.RECORDS_SET_ASIDE.finding(
+                f"{THIS_NODE} has committed records that their leader lacked, in {counted(diverged, 'log')} under stray/; "
+                "see `quorumlog stray list DATA_DIR` there, salvage them, and then run `quorumlog stray delete DATA_DIR`"
+            )
+
+    async def size_findings(self, disk_bytes: int) -> list[NodeFinding]:
+        """Return a finding if the logs that only an operator deletes are large. `disk_bytes` is -1 if it is unknown."""
+        size = await self._size_of_logs()
+        if size < LARGE_BYTES and not 0 < disk_bytes * LARGE_FRACTION <= size:
+            return []
+        text = (
+            f"{THIS_NODE} keeps {size >> 20:,} MiB of logs under stray/, and never deletes them; "
+            "see `quorumlog stray list DATA_DIR` there, and run `quorumlog stray delete DATA_DIR` if they are not needed"
+        )
+        return [Check.LARGE_STRAYS.finding(text)]
+
+    async def _size_of_logs(self) -> int:
+        """Return the bytes of all logs but the tails."""
+        names = [name for name in self._disk.list(STRAYS_DIRECTORY) if parse_stray_name(name) is not None and not is_tail(name)]
+        sizes = self._log_sizes = {name: self._log_sizes[name] for name in names if name in self._log_sizes}
+        for name in names:
+            if name not in sizes:
+                sizes[name] = self._size_of(_path_of(name))
+                await sleep(0)
+        return sum(sizes.values())
+
     # --- adding
 
     def move_logs(self, reasons: Mapping[str, str]) -> None:
@@ -89,6 +121,7 @@ class Strays:
         self._note_reasons(reasons)
         for name, reason in reasons.items():
             logger.warning("%s/%s is moved to %s/: %s", LOGS_DIRECTORY, name, STRAYS_DIRECTORY, reason)
+            self._log_sizes.pop(name, None)
             self._disk.delete(_path_of(name))
             self._disk.rename(f"{LOGS_DIRECTORY}/{name}", _path_of(name))
 

@@ -1,7 +1,7 @@
 """Applies retention at intervals, to the partitions that have changed or have something that expires."""
 
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from quorumlog.host.pausable import Pausable
@@ -9,6 +9,7 @@ from quorumlog.host.sleep import sleep
 from quorumlog.partitions.expiry import next_expiry_ms, retention_obstacle
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.partitions.partition import Partition
+from quorumlog.wire.findings import ITEMS, THIS_NODE, Check, NodeFinding
 
 from ..slices import SlicedWork
 from .replicas import Replicas
@@ -44,6 +45,14 @@ class Retention:
             for partition, obstacle in self._obstacles.items()
             if obstacle.since <= stalled_before and not partition.status.is_retired
         }
+
+    def findings(self) -> Iterator[NodeFinding]:
+        """Yield a finding for each log with a problem. The first log of a topic gives the reason for all its logs."""
+        problems: dict[str, str] = {}
+        for partition, problem in self.problems().items():
+            topic = partition.tp.topic
+            text = f"on {THIS_NODE}, the retention of {ITEMS} makes no progress: {problems.setdefault(topic, problem)}"
+            yield Check.STALLED_RETENTION.finding(text, item=str(partition.tp), topic=topic)
 
     async def run(self, interval_s: float) -> None:
         while True:

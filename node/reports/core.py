@@ -1,35 +1,32 @@
 """Reports the replicas of a topic on this node, the node itself, and what it knows of the cluster."""
 
-from collections.abc import Mapping
 from dataclasses import asdict
 from functools import partial
 from importlib.metadata import version
 
 from quorumlog.metadata.configs.subscription import TOPIC, TOPIC_ID
-from quorumlog.metadata.features.restore import lost_replicas
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.metadata.replicas.requests import DescribeBalance
-from quorumlog.partitions.partition import Partition
+from quorumlog.partitions.partition import ReplicaRole
 from quorumlog.wire import reports
-from quorumlog.wire.reports import Compaction, CorruptRecords, NodeLocation, NodeReport, Verification
+from quorumlog.wire.reports import Compaction, CorruptRecords, NodeLocation, NodeReport, ReplicaComparison, Verification
 
 from ..compaction.compactor import Compactor
 from ..config import NodeConfig, parse_address
 from ..controller.client import ControllerClient
-from ..controller.voter_addresses import VoterAddresses
 from ..kafka.tls.certificates import read_expiries
 from ..leading.leading import Leading
 from ..leading.reports import Object, Reporter, ReportRequest
 from ..log_levels import LogLevels
-from ..repair.damage_reports import DamageReports
 from ..repair.range_repairs import RangeRepairs
+from ..repair.replica_comparer import ReplicaComparer
 from ..repair.scrubber import Scrubber
 from ..repair.strays import Strays
 from ..replication.node_health.disk_activity import DiskActivity
 from .events import events
 
 BALANCE_TIMEOUT_S = 5.0
-CORRUPT_PARTITIONS_MAX, CORRUPT_RANGES_MAX = 20, 1_000  # in the report of a node, and of each partition in that of a topic
+CORRUPT_RANGES_MAX = 1_000  # of each partition
 
 
 class CoreReports:
@@ -42,7 +39,7 @@ class CoreReports:
         compactor: Compactor,
         scrubber: Scrubber,
         repairs: RangeRepairs,
-        damage_reports: DamageReports,
+        comparer: ReplicaComparer,
         strays: Strays,
         controller: ControllerClient,
         disk_activity: DiskActivity,
@@ -51,32 +48,28 @@ class CoreReports:
         self._compactor = compactor
         self._scrubber = scrubber
         self._repairs = repairs
-        self._damage_reports = damage_reports
+        self._comparer = comparer
         self._strays = strays
         self._controller = controller
         self._disk_activity = disk_activity
         self._replicas = leading.replicas
         self._cluster = leading.cluster
         self._clock = leading.clock
-        self._agreed_clock = leading.agreed_clock
 
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(reports.COMPACTIONS, ResourceKind.TOPIC, self._compactions),
             Reporter(reports.VERIFICATIONS, ResourceKind.TOPIC, self._verifications),
-            Reporter(reports.CORRUPT_RECORDS, ResourceKind.TOPIC, self._corrupt_records_of_topic),
-            Reporter(reports.CORRUPT_RECORDS, ResourceKind.BROKER, self._corrupt_records_of_node),
+            Reporter(reports.CORRUPT_RECORDS, ResourceKind.TOPIC, self._corrupt_records),
+            Reporter(reports.COMPARISONS, ResourceKind.TOPIC, self._comparisons),
             Reporter(reports.LINEAGE, ResourceKind.TOPIC, self._lineage),
             Reporter(reports.LINEAGE, ResourceKind.SUBSCRIPTION, self._pushed_lineage),
             Reporter(reports.INCARNATION, ResourceKind.TENANT, lambda _: {"incarnation": self._cluster.image.incarnation}),
             Reporter(reports.PLACES, ResourceKind.BROKER, self._places, _first_half),
             Reporter(reports.PROBATIONS, ResourceKind.BROKER, self._probations, _first_half),
             Reporter(reports.BROKEN_LINKS, ResourceKind.BROKER, self._broken_links),
-            Reporter(reports.DAMAGE, ResourceKind.BROKER, self._damage),
             Reporter(reports.DISK_ACTIVITY, ResourceKind.BROKER, lambda _: self._disk_activity.report()),
             Reporter(reports.SET_ASIDE, ResourceKind.BROKER, lambda _: self._strays.diverged_logs()),
-            Reporter(reports.LOST_REPLICAS, ResourceKind.BROKER, lambda _: lost_replicas(self._cluster.image), _first_half),
-            Reporter(reports.CLOCK, ResourceKind.BROKER, self._clock_error),
             Reporter(reports.FACTS, ResourceKind.BROKER, self._facts),
             Reporter(reports.EVENTS, ResourceKind.BROKER, partial(events, self._cluster)),
             Reporter(reports.BALANCE, ResourceKind.BROKER, self._balance, _with_fewer_moves),
@@ -132,20 +125,13 @@ class CoreReports:
             for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]
 
-    def _corrupt_records_of_topic(self, question: ReportRequest) -> list[CorruptRecords]:
+    def _corrupt_records(self, question: ReportRequest) -> list[CorruptRecords]:
         replicas = self._replicas.of_topic(question.resource, self._cluster.image)
-        return [records for replica in replicas for records in self._corrupt_records(replica)[:CORRUPT_RANGES_MAX]]
+        return [records for replica in replicas for records in self._repairs.corrupt_records(replica)[:CORRUPT_RANGES_MAX]]
 
-    def _corrupt_records_of_node(self, _question: ReportRequest) -> list[CorruptRecords]:
-        """Return the first corrupt range of some partitions."""
-        return [self._corrupt_records(replica)[0] for replica in self._repairs.corrupt_partitions()[:CORRUPT_PARTITIONS_MAX]]
-
-    def _corrupt_records(self, replica: Partition) -> list[CorruptRecords]:
-        problem = self._repairs.problem_of(replica)
-        return [
-            CorruptRecords(*replica.tp, replica.node_id, corrupt.start_offset, corrupt.end_offset, problem)
-            for corrupt in self._repairs.ranges_of(replica)
-        ]
+    def _comparisons(self, question: ReportRequest) -> list[ReplicaComparison]:
+        replicas = self._replicas.of_topic(question.resource, self._cluster.image)
+        return [self._comparer.report(replica) for replica in replicas if replica.role is ReplicaRole.LEADER]
 
     def _places(self, _question: ReportRequest) -> dict[str, NodeLocation]:
         """Return the host and rack of each broker. Kafka's protocol has a field for the rack only."""
@@ -163,13 +149,6 @@ class CoreReports:
         broken = self._cluster.image.links.broken
         return [reports.BrokenLinkReport(link.source, link.target, link.address, link.cause) for link in broken]
 
-    def _damage(self, _question: ReportRequest) -> dict[str, int]:
-        return {"led": self._damage_reports.led_count, "diverged": self._strays.diverged_count()}
-
-    def _clock_error(self, _question: ReportRequest) -> dict[str, int] | None:
-        error_ms = self._agreed_clock.error_ms
-        return None if error_ms is None else {"ahead_ms": error_ms}
-
     def _facts(self, _question: ReportRequest) -> NodeReport:
         config = self._config
         return {
@@ -185,16 +164,6 @@ class CoreReports:
 
 def log_levels_reporter(levels: LogLevels) -> Reporter:
     return Reporter(reports.LOG_LEVELS, ResourceKind.BROKER, lambda _: levels.report())
-
-
-def address_reporter(addresses: VoterAddresses) -> Reporter:
-    return Reporter(
-        reports.REFUSED_ADDRESS, ResourceKind.BROKER, lambda _: {"problem": addresses.problem} if addresses.problem else {}
-    )
-
-
-def variables_reporter(unknown: Mapping[str, str]) -> Reporter:
-    return Reporter(reports.UNKNOWN_VARIABLES, ResourceKind.BROKER, lambda _: dict(unknown), _first_half)
 
 
 def _first_half(state: Object) -> Object:

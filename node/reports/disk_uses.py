@@ -1,4 +1,4 @@
-"""Reports what occupies the node's disk, and what the node refuses because it is full."""
+"""Reports what occupies the node's disk."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable
@@ -11,7 +11,7 @@ from quorumlog.partitions.journal.file import JOURNAL
 from quorumlog.partitions.log.directory import DELETING_DIRECTORY, LOGS_DIRECTORY, parse_directory_name
 from quorumlog.partitions.log.segment import CLEANED_SUFFIX
 from quorumlog.partitions.repair.patching import PATCHED_PATH
-from quorumlog.wire.reports import DISK_USES, DISK_WARNING, DiskUses
+from quorumlog.wire.reports import DISK_USES, DiskUses
 
 from ..coordination import snapshots
 from ..leading.reports import Reporter, ReportRequest
@@ -46,14 +46,6 @@ def disk_uses_reporter(space: DiskSpace, occupied: Callable[[], Iterable[tuple[s
         return DiskUses(**by_use)
 
     return Reporter(DISK_USES, ResourceKind.BROKER, read)
-
-
-def disk_warning_reporter(space: DiskSpace) -> Reporter:
-    def read(_question: ReportRequest) -> dict[str, str]:
-        warning = space.warning()
-        return {} if warning is None else {"problem": warning}
-
-    return Reporter(DISK_WARNING, ResourceKind.BROKER, read)
 
 
 def sum_by_use(occupied: Iterable[tuple[str, int]]) -> Counter[str]:

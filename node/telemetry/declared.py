@@ -8,6 +8,14 @@ from ..features import FEATURES
 from ..measures.metrics import BYTES, PARTITION, SECONDS, Metric, counter, gauge, histogram
 
 OF_THE_CORE: dict[str, tuple[Metric, ...]] = {
+    "Health": (
+        gauge(
+            "findings",
+            "What the node [finds wrong](../operations/health.md#findings), as `cluster health` shows it. "
+            "`severity` is `critical` or `warning`",
+            labels=("check", "severity"),
+        ),
+    ),
     "Clients": (
         counter("requests", "Kafka requests from clients", labels=("api",), kafka="RequestsPerSec"),
         histogram("request.duration", "Time from the receipt of a request to its response", labels=("api",), kafka="TotalTimeMs"),

@@ -31,6 +31,7 @@ from ..measures.starvation import Starvation
 from ..refresh_hints.sender import HintSender
 from ..repair.replica_comparer import ReplicaComparer
 from ..repair.scrubber import Scrubber
+from ..reports.findings import NodeFindings
 
 Labelled = tuple[dict[str, str], Durations]
 ObserveDurations = Callable[[], Iterable[Labelled]]
@@ -47,6 +48,7 @@ class Sources(Value, frozen=True):
     hint_sender: HintSender
     clients: ClientConnections
     budgets: Budgets
+    findings: NodeFindings
     decisions: Decisions
     starvation: Starvation
     is_controller: Callable[[], bool]
@@ -67,6 +69,7 @@ def observers(sources: Sources) -> dict[str, Observe]:
         "budget.used": by_label("setting", lambda: {usage.setting: usage.used for usage in usages()}),
         "budget.limit": by_label("setting", lambda: {usage.setting: usage.limit for usage in usages()}),
         "budget.exhausted": by_label("setting", lambda: {usage.setting: int(bool(usage.effect)) for usage in usages()}),
+        "findings": sources.findings.observe,
         "refresh.hints": single(lambda: sources.hint_sender.hint_count),
         **_of_partitions(services, sources.decisions),
         "partitions.differing": single(sources.replica_comparer.differing_count),

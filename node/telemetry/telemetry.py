@@ -113,6 +113,7 @@ class Telemetry:
                 await feature.measure()
             except Exception:  # the other metrics are still wanted
                 logger.exception("the metrics of %r cannot be measured", feature.TITLE)
+        await self._sources.findings.measure()
 
     async def close(self) -> None:
         """Send the last metrics and traces, and unregister from Prometheus. Call it after the node's tasks have ended."""

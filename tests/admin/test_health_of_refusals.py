@@ -7,10 +7,8 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.diagnosis.causes import causes
 from quorumlog.admin.diagnosis.explain import read_facts
 from quorumlog.admin.diagnosis.health import check_health
-from quorumlog.admin.errors import Unavailable
 from quorumlog.admin.observer import Observer
 from quorumlog.testing import Cluster
-from quorumlog.wire import reports
 from tests.support.waiting import wait_until
 
 
@@ -86,38 +84,3 @@ def test_a_partition_at_its_limit_of_delayed_records_is_unhealthy(cluster, admin
         "1 partition at quorumlog.delay.waiting.max (delayed records are refused): reminders-0"
     ]
     cluster.delete_topic("reminders")
-
-
-def test_a_node_that_does_not_describe_its_disk_is_unhealthy(cluster, admin):
-    cluster.fail("DescribeLogDirs", "UNKNOWN_SERVER_ERROR")
-    assert check_health(admin).reasons == ["node 1 does not say whether its disk has room"]
-
-
-@pytest.mark.sampled(every=4)
-@pytest.mark.parametrize(
-    ("report", "subject"),
-    [
-        (reports.DAMAGE, "its logs are damaged"),
-        (reports.CORRUPT_RECORDS, "it has corrupt records"),
-        (reports.COMPARISONS, "replicas differ"),
-        (reports.OVERDUE_TRANSACTIONS, "transactions hang"),
-    ],
-)
-def test_a_node_that_does_not_describe_its_logs_is_unhealthy(admin, monkeypatch, report, subject):
-    read_report = admin.configs.state
-
-    def fail_for_damage(resource, name, **options):
-        if name == report.name:
-            raise Unavailable("no response")
-        return read_report(resource, name, **options)
-
-    with monkeypatch.context() as patch:
-        patch.setattr(admin.configs, "state", fail_for_damage)
-        assert check_health(admin).reasons == [f"node 1 does not say whether {subject}"]
-
-
-def test_a_check_that_is_not_permitted_is_a_warning(cluster, admin):
-    cluster.fail("DescribeLogDirs", "CLUSTER_AUTHORIZATION_FAILED")
-    health = check_health(admin)
-    assert health.healthy
-    assert [warning.partition(":")[0] for warning in health.warnings] == ["the disks are not checked"]

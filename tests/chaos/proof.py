@@ -126,7 +126,7 @@ class WheelChaosRun:
                     time.sleep(self._seconds / 5)
                     old.signal(node, signal.SIGTERM)
                     new.start(node)
-                    wheel.run("cluster", "health", "--wait", "2m", "-b", old.bootstrap_servers)
+                    wheel.run("cluster", "health", "--wait", "2m", "--allow-unchecked", "-b", old.bootstrap_servers)
                 time.sleep(self._seconds / 5)
                 print(wheel.run("features", "upgrade", "--yes", "-b", old.bootstrap_servers).stdout)
                 time.sleep(self._seconds / 5)

@@ -30,7 +30,7 @@ REFUSED = """
     transactions abort orders:0 --start-offset 0
 """
 ALLOWED = """
-    topics list; topics describe orders; cluster status; cluster health; cluster top --once --interval 0.5
+    topics list; topics describe orders; cluster status; cluster health --allow-unchecked; cluster top --once --interval 0.5
     features describe; transactions list
 """
 

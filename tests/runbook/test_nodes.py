@@ -6,6 +6,7 @@ import time
 from contextlib import ExitStack
 
 import pytest
+from confluent_kafka import Producer
 
 from quorumlog.admin import Admin
 from quorumlog.admin.diagnosis.health import check_health
@@ -201,6 +202,20 @@ def test_a_node_has_enough_descriptors_with_a_higher_limit(follow):
 
         operator.sees_recovery()
         operator.sees("quorumlog_connections >= 200")
+
+
+def test_a_finding_without_an_alert_of_its_own_is_described_by_health(follow):
+    with LocalCluster(nodes=1) as cluster, follow("NodeFinding", cluster) as operator:
+        cluster.create_topic("reminders", configs={"quorumlog.delay.enable": "true", "quorumlog.delay.waiting.max": 1})
+        with Producer({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0}) as producer:
+            producer.produce("reminders", b"later", headers={"deliver-after-ms": "3600000"})
+            assert producer.flush(30) == 0
+        operator.sees_alert(unhealthy="delayed records are refused")
+
+        operator.run("quorumlog cluster health", status=1, shows="quorumlog.delay.waiting.max")
+        operator.do("configs", "alter", "topic", "reminders", "--set", "quorumlog.delay.waiting.max=10")
+
+        operator.sees_recovery()
 
 
 def test_a_corrected_clock_needs_no_restart(follow):

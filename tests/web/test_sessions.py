@@ -22,7 +22,8 @@ def test_each_person_has_their_own_permissions_and_never_those_of_the_console(se
     assert "private" in admin.log_in("admin").get("topics/names")
     ann = Api(admin.console).log_in("ann")
     assert ann.get("topics/names") == [] and ann.get("cluster/map")["total"] == 0
-    assert ann.get("cluster")["is_healthy"]
+    overview = ann.get("cluster")
+    assert (overview["is_healthy"], overview["reasons"]) == (False, []) and "clocks" in " ".join(overview["unchecked"])
     assert ann.send("PUT", "node", {"node": 1, "service": "drained"}, expect=403)["error"]["kind"] == "not permitted"
     assert ann.get("cluster/events", expect=403)
     ann.http.close()

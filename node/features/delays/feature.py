@@ -1,7 +1,7 @@
 """Admits delayed records to the partitions that this node leads, and keeps a runner for each replica that can have some."""
 
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from weakref import WeakKeyDictionary
@@ -14,6 +14,7 @@ from quorumlog.partitions.delays.retries import ExpectedRetries, FirstAttempts
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.wire.batches import read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.findings import ITEMS, PARTITION_COUNT, Check, NodeFinding
 from quorumlog.wire.ids import Offset
 
 from ...clocks.clocks import TIMEOUT_S
@@ -237,6 +238,13 @@ class DelayedRecords(NodeFeature, WriteStep, PartitionListener):
         self.clocks.forget()
         for runner in self.runners:
             runner.wake()
+
+    def findings(self) -> Iterator[NodeFinding]:
+        text = f"{PARTITION_COUNT} at {DELAY_WAITING_MAX} (delayed records are refused): {ITEMS}"
+        for runner in self.runners:
+            partition = runner.partition
+            if partition.role is ReplicaRole.LEADER and runner.waiting >= int(partition.config.declared[DELAY_WAITING_MAX]):
+                yield Check.FULL_DELAYS.finding(text, item=str(partition.tp), topic=partition.tp.topic)
 
     def reporters(self) -> list[Reporter]:
         return WaitingReports(self._leading, self.runners, self.clocks).reporters()

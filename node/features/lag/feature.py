@@ -20,8 +20,9 @@ two cursors. The one at 10 yields 7 records, without the open transaction, so th
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 from quorumlog.coordinators.groups.readers import TopicConsumption
 from quorumlog.coordinators.groups.shard import GroupShard
@@ -29,7 +30,8 @@ from quorumlog.host.sleep import sleep
 from quorumlog.metadata.records import ResourceKind
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.errors import ClusterError
-from quorumlog.wire.reports import ABANDONED_QUEUES, LAGS, LOSSES, UNFINISHED, AbandonedQueue, GroupLag, ShareLossReport
+from quorumlog.wire.findings import FIRST_ITEM, ITEMS, Check, NodeFinding
+from quorumlog.wire.reports import LAGS, UNFINISHED, GroupLag
 
 from ...coordination.replies import read_only_operation
 from ...leading.reports import Reporter, ReportRequest
@@ -45,7 +47,22 @@ ITEM_PARTITIONS_MAX = 500  # with the next limit, an item of a report fits into 
 ITEM_NAME_MAX = 1_000
 REPORT_PAUSE_S = 0.5  # between two measurements for reports
 ABANDONED_S = 7 * 86_400  # the age of a queue's oldest unfinished job
+LOSS_SHOWN_S = 86_400  # as a finding
 LABELS = ("group", "topic")
+
+
+class ShareLoss(NamedTuple):
+    """The number of offsets in a topic that were deleted before a share group finished them, since the group's last reset."""
+
+    group: str
+    topic: str
+    offsets: int
+    noticed_ms: int  # when the latest loss was noticed
+    measured_ms: int
+
+    @property
+    def age_s(self) -> float:
+        return max(0, self.measured_ms - self.noticed_ms) / 1000
 
 
 class Lag(NodeFeature):
@@ -84,7 +101,8 @@ class Lag(NodeFeature):
         self._remainders = LagCounter(parts)
         self._lags: list[TopicLag] = []  # the result of the last measurement
         self._omitted = 0  # the readers that the last measurement left out because of the limits
-        self._losses: dict[tuple[str, str], ShareLossReport] = {}  # by group and topic
+        self._losses: dict[tuple[str, str], ShareLoss] = {}  # by group and topic
+        self._abandoned: list[str] = []  # the queues whose oldest unfinished job is older than ABANDONED_S
         self._reporting = asyncio.Lock()
         self._reported_at = float("-inf")  # when the measurement in `_reported` began
         self._reported: list[TopicLag] = []
@@ -94,6 +112,7 @@ class Lag(NodeFeature):
         chosen, omitted = await self._choose()
         self._lags = await self._lags_of(chosen, counts=True)
         self._omitted = omitted
+        self._abandoned = _abandoned_queues(self._lags)
 
     async def _choose(self) -> tuple[list[TopicConsumption], int]:
         """Return the readers to measure, and the number of those that the limits leave out.
@@ -150,7 +169,7 @@ class Lag(NodeFeature):
         self._losses = {(lag.group_id, lag.topic): loss for lag in lags if (loss := self._loss_of(lag)) is not None}
         return lags
 
-    def _loss_of(self, lag: TopicLag) -> ShareLossReport | None:
+    def _loss_of(self, lag: TopicLag) -> ShareLoss | None:
         """Report how many offsets were deleted before the share group finished them. Return None if there are none.
 
         A loss keeps the time at which it was first noticed, also while a leader does not respond.
@@ -164,14 +183,12 @@ class Lag(NodeFeature):
         else:
             noticed_ms = lag.deleted_at_ms
             offsets = lag.deleted
-        return ShareLossReport(lag.group_id, lag.topic, offsets, noticed_ms, self._clock.wall_ms()) if offsets else None
+        return ShareLoss(lag.group_id, lag.topic, offsets, noticed_ms, self._clock.wall_ms()) if offsets else None
 
     # --- for operators
 
     def reporters(self) -> list[Reporter]:
         return [
-            Reporter(LOSSES, ResourceKind.BROKER, self._report_losses),
-            Reporter(ABANDONED_QUEUES, ResourceKind.BROKER, self._report_abandoned),
             Reporter(UNFINISHED, ResourceKind.GROUP, self._report_unfinished),
             Reporter(LAGS, ResourceKind.BROKER, self._report_all_lags),
             Reporter(LAGS, ResourceKind.GROUP, self._report_lags),
@@ -227,16 +244,25 @@ class Lag(NodeFeature):
             lag.apply_remainders(remainders, self._clock.wall_ms())
         return lags
 
-    async def _report_losses(self, question: ReportRequest) -> list[ShareLossReport]:
-        """Report the offsets that were deleted before their share groups finished them, by group and topic."""
-        await self._lags_of(_within_limits(reader for reader in self._readers() if reader.is_share), counts=False)
-        return [loss for loss in self._losses.values() if _may_see_both(question, loss.group, loss.topic)]
+    async def prepare_findings(self) -> None:
+        """Measure only the share groups: the losses of all, and the age of the jobs of queues."""
+        readers = _within_limits(reader for reader in self._readers() if reader.is_share)
+        queues = [reader for reader in readers if reader.group_id == reader.topic.name]
+        _, lags = await asyncio.gather(self._lags_of(readers, counts=False), self._lags_of_some(queues))
+        self._abandoned = _abandoned_queues(lags)
 
-    async def _report_abandoned(self, question: ReportRequest) -> list[AbandonedQueue]:
-        """Report the queues of this coordinator whose oldest unfinished job is older than `ABANDONED_S`."""
-        queues = _within_limits(reader for reader in self._readers() if reader.is_share and reader.group_id == reader.topic.name)
-        lags = await self._lags_of_some(queue for queue in queues if _may_see_both(question, queue.group_id, queue.topic.name))
-        return [{"name": lag.group_id} for lag in lags if lag.records and (lag.seconds or 0) > ABANDONED_S]
+    def findings(self) -> Iterator[NodeFinding]:
+        text = f"records were deleted before their share group finished them: {ITEMS}"
+        for loss in sorted(self._losses.values()):
+            if loss.age_s < LOSS_SHOWN_S:
+                item = f"{loss.group} (up to {loss.offsets:,} record{'s' * (loss.offsets > 1)} of {loss.topic})"
+                yield Check.DELETED_JOBS.finding(text, item=item, topic=loss.topic, group=loss.group)
+        text = (
+            f"queues keep jobs that have been unfinished for more than a week, and all later ones: {ITEMS}; "
+            f"start their workers, or see `quorumlog queues describe {FIRST_ITEM}`, and purge or delete them"
+        )
+        for queue in self._abandoned:
+            yield Check.ABANDONED_QUEUE.finding(text, item=queue, topic=queue, group=queue)
 
     def observers(self) -> dict[str, Observe]:
         def of_lags(value_of: Callable[[TopicLag], float | None]) -> Observe:
@@ -246,7 +272,7 @@ class Lag(NodeFeature):
                 if (value := value_of(lag)) is not None
             ]
 
-        def of_losses(value_of: Callable[[ShareLossReport], float]) -> Observe:
+        def of_losses(value_of: Callable[[ShareLoss], float]) -> Observe:
             return lambda: [
                 Observation(value_of(loss), {"group": loss.group, "topic": loss.topic}) for loss in self._losses.values()
             ]
@@ -266,6 +292,11 @@ class Lag(NodeFeature):
             "share.deleted": of_losses(lambda loss: loss.offsets),
             "share.deleted.age": of_losses(lambda loss: loss.age_s),
         }
+
+
+def _abandoned_queues(lags: Iterable[TopicLag]) -> list[str]:
+    queues = (lag for lag in lags if lag.is_share and lag.group_id == lag.topic)
+    return sorted(queue.group_id for queue in queues if queue.records and (queue.seconds or 0) > ABANDONED_S)
 
 
 def _items(lags: Iterable[TopicLag]) -> list[GroupLag]:

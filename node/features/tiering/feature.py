@@ -1,6 +1,6 @@
 """Runs tiered storage if the node has an object store, and reports its state also if it has none."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from uuid import UUID
 
 from quorumlog.metadata.features.tiering import REMOTE_ENABLE
@@ -8,6 +8,7 @@ from quorumlog.metadata.records import ResourceKind
 from quorumlog.partitions.partition import Partition, ReplicaRole
 from quorumlog.wire.acls import Operation
 from quorumlog.wire.actions import FLUSH_TO_BUCKET
+from quorumlog.wire.findings import ANY_TOPIC, THIS_NODE, Check, NodeFinding
 from quorumlog.wire.flushes import FlushState
 from quorumlog.wire.reports import BUCKET_CHECKS, STORE, TIERS, BucketCheck, ObjectStoreReport, ReplicaTier
 
@@ -18,6 +19,7 @@ from ..feature import NodeFeature, NodeParts
 from .tiering import Tiering
 
 LOSSES_MAX = 20  # in a report
+UPLOAD_WAIT_MS = 1_800_000  # beyond remote_upload_interval_ms
 
 
 class TieredStorage(NodeFeature):
@@ -90,11 +92,25 @@ class TieredStorage(NodeFeature):
             "remote.lost": of(lambda tiering: len(tiering.losses)),
         }
 
+    def findings(self) -> Iterator[NodeFinding]:
+        store = self._store()
+        error = store["error"]
+        losses = store["losses"]
+        for loss in losses:
+            yield Check.BUCKET_LOSS.finding(f"retained records are missing in the bucket: {loss}", topic=ANY_TOPIC)
+        if error and error not in losses:
+            yield Check.OBJECT_STORE.finding(f"{THIS_NODE} cannot use the object store: {error}", topic=ANY_TOPIC)
+        if not error and store["lag_ms"] - self._interval_ms > UPLOAD_WAIT_MS:
+            yield Check.LATE_UPLOADS.finding(
+                f"on {THIS_NODE}, records have waited for their upload for {store['lag_ms'] // 60_000:,} min; "
+                "`quorumlog disk usage` shows the topics. The store may be too slow, or a transaction may be open"
+            )
+
     def reporters(self) -> list[Reporter]:
         return [
             Reporter(TIERS, ResourceKind.TOPIC, self._tiers),
             Reporter(BUCKET_CHECKS, ResourceKind.TOPIC, self._checks),
-            Reporter(STORE, ResourceKind.BROKER, self._store),
+            Reporter(STORE, ResourceKind.BROKER, lambda _: self._store()),
         ]
 
     def performers(self) -> list[Performer]:
@@ -138,7 +154,7 @@ class TieredStorage(NodeFeature):
             [] if self.tiering is None else [check for partition in partitions if (check := _check_of(self.tiering, partition))]
         )
 
-    def _store(self, _question: ReportRequest) -> ObjectStoreReport:
+    def _store(self) -> ObjectStoreReport:
         """Report the state of this node's use of the object store: errors, lag, cache size and losses."""
         image = self._leading.cluster.image
         tiering = self.tiering

@@ -15,11 +15,12 @@ are accepted again when the free space is a quarter above the reserve, and the b
 
 import logging
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from quorumlog.host.ballast import Ballast
 from quorumlog.host.ports import Volume
 from quorumlog.metadata.requests import DiskShortage
+from quorumlog.wire.findings import THIS_NODE, Check, NodeFinding
 
 logger = logging.getLogger(__name__)
 
@@ -133,6 +134,13 @@ class DiskSpace:
             self.on_low()
         elif was_low and not self.is_low:
             logger.warning("the disk has %d MiB free: records are taken again", self.free // MIB)
+
+    def findings(self) -> Iterator[NodeFinding]:
+        self.check()
+        if warning := self.warning():
+            yield Check.FULL_DISK.finding(
+                f"{THIS_NODE} refuses records, because its disk is almost full ({warning}); see `quorumlog disk usage`"
+            )
 
     def warning(self) -> str | None:
         """Return a message that describes the lack of disk space, or None if there is enough."""

@@ -1,14 +1,14 @@
 """Tests that retention, compaction and uploads that make no progress become warnings."""
 
 import asyncio
-from dataclasses import asdict
-from unittest.mock import patch
+from types import SimpleNamespace
 
 import pytest
 
-from quorumlog.admin.diagnosis.stalled_work import late_upload_warnings, stalled_work_warnings
-from quorumlog.node.reports.stalled_work import stalled_work_reporter
+from quorumlog.node.features.tiering.feature import TieredStorage
+from quorumlog.wire.findings import sentences
 from tests.node.cluster import BROKER, TOPIC, on_nodes
+from tests.node.reports.broker_reports import findings_of
 from tests.partitions.delays.stage import record
 
 STALLED_AFTER_S, STALL_CHECK_S = 60, 10
@@ -21,10 +21,8 @@ def short_stalls(monkeypatch):
     monkeypatch.setattr("quorumlog.node.compaction.compactor.STALL_CHECK_S", STALL_CHECK_S)
 
 
-def warnings_of(machine):
-    report = [asdict(log) for log in stalled_work_reporter(machine.node.compactor, machine.node.retention).read(None)]
-    with patch("quorumlog.admin.diagnosis.stalled_work.node_states", return_value={1: report}):
-        return stalled_work_warnings(None, [1])
+async def warnings_of(machine):
+    return sentences(finding for finding in await findings_of(machine) if finding.check.startswith("stalled-"))
 
 
 @on_nodes(2, retention_check_interval_ms="10000")
@@ -35,13 +33,13 @@ async def test_retention_that_waits_for_a_commit_is_a_warning_after_ten_minutes(
         await cluster[1].write_uncommitted("t", [record(bytes(600_000))])
     await cluster.configure(TOPIC, "t", {"retention.bytes": "1"})
     await asyncio.sleep(60)
-    assert warnings_of(cluster[1]) == []
+    assert await warnings_of(cluster[1]) == []
     await asyncio.sleep(600)
-    (warning,) = warnings_of(cluster[1])
+    (warning,) = await warnings_of(cluster[1])
     assert warning.startswith("on node 1, the retention of t-0 makes no progress: the record at offset 0 is not committed")
     await cluster[2].start()
     await asyncio.sleep(30)
-    assert warnings_of(cluster[1]) == []
+    assert await warnings_of(cluster[1]) == []
 
 
 @on_nodes(1)
@@ -51,7 +49,7 @@ async def test_compaction_without_room_is_a_warning(cluster):
         await cluster[1].produce("t", [record(bytes(100_000))])
     cluster[1].leave_free(0)
     await asyncio.sleep(20)
-    assert warnings_of(cluster[1]) == [
+    assert await warnings_of(cluster[1]) == [
         "on node 1, the compaction of t-0 makes no progress: the disk has no room for the remaining records of a segment"
     ]
 
@@ -72,21 +70,24 @@ async def check_stall(cluster, setting, *, stopped, usual, cause):
     for _ in range(3):
         await cluster[1].produce("t", [record(bytes(600_000))])
     await asyncio.sleep(STALLED_AFTER_S - 1)
-    assert warnings_of(cluster[1]) == []
+    assert await warnings_of(cluster[1]) == []
     await asyncio.sleep(2 * STALL_CHECK_S)
-    (warning,) = warnings_of(cluster[1])
+    (warning,) = await warnings_of(cluster[1])
     assert warning.startswith(f"on node 1, the compaction of t-0 makes no progress: {cause}")
     await cluster.configure(BROKER, "", {setting: usual})
     await asyncio.sleep(300)
-    assert warnings_of(cluster[1]) == []
+    assert await warnings_of(cluster[1]) == []
 
 
-def test_uploads_that_are_late_without_an_error_are_a_warning():
-    stores = {
-        1: {"error": None, "lag_ms": 60_000},
-        2: {"error": None, "lag_ms": 7_200_000},
-        3: {"error": "it makes the cluster unhealthy", "lag_ms": 7_200_000},
-        4: {"error": None, "lag_ms": 7_200_000, "interval_ms": 7_200_000},
-    }
-    (warning,) = late_upload_warnings(stores)
-    assert warning.startswith("on node 2, records have waited for their upload for 2 h")
+@pytest.mark.parametrize(
+    ("error", "lag_ms", "interval_ms", "checks"),
+    [
+        (None, 60_000, 0, []),
+        (None, 7_200_000, 0, ["late-uploads"]),
+        ("it fails", 7_200_000, 0, ["object-store"]),
+        (None, 7_200_000, 7_200_000, []),
+    ],
+)
+def test_uploads_that_are_late_without_an_error_are_a_warning(error, lag_ms, interval_ms, checks):
+    feature = SimpleNamespace(_store=lambda: {"error": error, "lag_ms": lag_ms, "losses": []}, _interval_ms=interval_ms)
+    assert [finding.check for finding in TieredStorage.findings(feature)] == checks

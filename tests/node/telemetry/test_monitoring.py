@@ -11,6 +11,7 @@ import yaml
 from quorumlog.node.measures.metrics import MetricType
 from quorumlog.node.telemetry.declared import METRICS
 from quorumlog.node.telemetry.page import render
+from quorumlog.wire.findings import Check
 from tests.node.telemetry.alert_rules import MONITORING, ROOT, RULES
 
 ALERTS = [rule["alert"] for rule in RULES]
@@ -51,7 +52,13 @@ def test_expressions_use_only_existing_series_and_labels(expression: str) -> Non
     assert [name for name in names if name not in known] == []
     allowed = set.union(*(known[name] for name in names))
     grouped = [label for labels in re.findall(r"\bby \(([^)]*)\)", expression) for label in labels.split(", ")]
-    assert {*grouped, *re.findall(r'(\w+)=~?"', expression)} <= allowed
+    assert {*grouped, *re.findall(r'(\w+)(?:=|=~|!~)"', expression)} <= allowed
+
+
+def test_alerts_name_only_existing_checks() -> None:
+    selectors = re.findall(r'check(?:=|!~)"(.+?)"', "".join(expressions()))
+    named = set("|".join(selectors).split("|"))
+    assert named and named <= {check.label for check in Check}
 
 
 def test_each_alert_is_in_the_runbook_and_is_raised() -> None:

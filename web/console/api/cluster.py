@@ -58,6 +58,7 @@ class Overview:
     is_quorumlog: bool
     is_healthy: bool
     reasons: Sequence[str]
+    unchecked: Sequence[str]
     warnings: Sequence[str]
     has_quorum: bool
     controller: int | None
@@ -214,7 +215,7 @@ def _observe(viewer: Viewer) -> tuple[Overview, State]:
         nodes.append(
             Node(node.id, node.address, node.state, service.word, service.rack, slow, node.leads, node.replicas, node.in_sync)
         )
-    verdict = health.healthy, health.reasons, health.warnings, health.quorum, summary.controller
+    verdict = health.healthy, health.reasons, health.unchecked, health.warnings, health.quorum, summary.controller
     counts = summary.topics, summary.partitions, summary.under_replicated, summary.leaderless
     internal = sum(len(topic.partitions) for topic in state.topics.values() if topic.is_of_cluster)
     return Overview(summary.cluster_id, viewer.is_quorumlog(), *verdict, *counts, internal, nodes, state.broken_links), state

@@ -97,19 +97,19 @@ groups:
           summary: "the disk of {{ $labels.instance }} has damaged records"
           runbook_url: docs/runbook.md#damagedrecords
       - alert: ReplicasDiffer
-        expr: quorumlog_partitions_differing > 0
+        expr: quorumlog_findings{check="differing-replicas"} > 0
         labels: {severity: critical}
         annotations:
           summary: "the replicas of a partition led by {{ $labels.instance }} would serve different records"
           runbook_url: docs/runbook.md#replicasdiffer
       - alert: CommittedRecordsSetAside
-        expr: quorumlog_logs_diverged > 0
+        expr: quorumlog_findings{check="records-set-aside"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has moved committed records to stray/, because their leader lacked them"
           runbook_url: docs/runbook.md#committedrecordssetaside
       - alert: DiskLow
-        expr: quorumlog_disk_low == 1
+        expr: quorumlog_findings{check="full-disk"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses records: its disk is almost full"
@@ -165,7 +165,7 @@ groups:
           summary: "tiered storage on {{ $labels.instance }} fails or is behind, and its disk keeps the records"
           runbook_url: docs/runbook.md#objectstorefails
       - alert: RecordsMissingInBucket
-        expr: quorumlog_remote_lost > 0
+        expr: quorumlog_findings{check="bucket-loss"} > 0
         labels: {severity: critical}
         annotations:
           summary: "retained records of partitions on {{ $labels.instance }} are missing or damaged in the object store"
@@ -267,3 +267,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the files and connections that it may open"
           runbook_url: docs/runbook.md#fewfiledescriptors
+      - alert: NodeFinding
+        # Each check that has no alert of its own above. The severity is that of the finding.
+        expr: >-
+          quorumlog_findings{check!~"bucket-loss|corrupt-records|damaged-leader|deleted-jobs|differing-replicas|full-disk|late-uploads|object-store|records-set-aside"} > 0
+        for: 15m  # after an outage, an overdue transaction gets its timeout again
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.check }}; `quorumlog cluster health` describes it"
+          runbook_url: docs/runbook.md#nodefinding

@@ -11,7 +11,8 @@ export function verdict({ data, error }) {
   if (error) return ["bad", error.kind === "disconnected" ? "No connection" : "No response"];
   if (!data) return ["", "Connecting"];
   if (!data.has_quorum) return ["bad", "No quorum"];
-  return data.is_healthy ? ["good", "Healthy"] : [data.leaderless ? "bad" : "warn", "Not healthy"];
+  if (data.is_healthy) return ["good", "Healthy"];
+  return data.reasons.length ? [data.leaderless ? "bad" : "warn", "Not healthy"] : ["warn", "Not fully checked"];
 }
 
 export function Health() {

@@ -52,7 +52,10 @@ function Verdict({ state }) {
   }
   return html`
     <${Notice} tone=${tone} title=${cluster.has_quorum ? word : "No quorum: this is the last known state"}>
-      <ul>${cluster.reasons.map((reason) => html`<li><${Linked} text=${reason} /></li>`)}</ul>
+      <ul>
+        ${cluster.reasons.map((reason) => html`<li><${Linked} text=${reason} /></li>`)}
+        ${cluster.unchecked.map((subject) => html`<li><${Linked} text=${`not checked: ${subject}`} /></li>`)}
+      </ul>
     <//>
   `;
 }

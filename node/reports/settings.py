@@ -1,0 +1,20 @@
+"""Finds the settings of the node and of topics that an operator should correct."""
+
+from collections.abc import Iterator, Mapping
+
+from quorumlog.metadata.features.restore import lost_replicas
+from quorumlog.wire.findings import ITEMS, THIS_NODE, Check, NodeFinding
+
+from ..controller.cluster_view import ClusterView
+
+
+def setting_findings(cluster: ClusterView, unknown_variables: Mapping[str, str]) -> Iterator[NodeFinding]:
+    """Yield a finding for each variable that the node ignores, and each topic that has lost replicas in a restore."""
+    for name, advice in sorted(unknown_variables.items()):
+        yield Check.UNKNOWN_VARIABLE.finding(f"the unknown variable {name!r} is ignored by {ITEMS}; {advice}", item=THIS_NODE)
+    text = (
+        f"topics have lost replicas in a restore: {ITEMS}. "
+        "Reassign their partitions, or delete their setting quorumlog.original.replicas to accept this"
+    )
+    for topic, count in sorted(lost_replicas(cluster.image).items(), key=lambda entry: entry[0].startswith("_")):
+        yield Check.LOST_REPLICAS.finding(text, item=f"{topic} (it had {count})", topic=topic)
