@@ -6,8 +6,8 @@ that gets a task after its first delivery. Only the first claim wins. A first de
 rival, and needs no claim.
 """
 
+import logging
 import threading
-import time
 from uuid import uuid4
 
 from quorumlog.admin import Admin, AdminError, ErrorCode, InvalidInput, NotFound, Refused
@@ -21,10 +21,14 @@ SETTINGS: dict[str, str | float] = {"cleanup.policy": "delete", WINDOW: 24 * 360
 RETENTION: dict[str, str | float] = {"retention.ms": 7 * 24 * 3600 * 1000}  # a claim counts only within the window
 AT_ONCE_MAX = 4
 RETRY_S = 0.5
+REFUSED_RETRY_S = 10.0
+PERMISSIONS = "CREATE, DESCRIBE_CONFIGS, READ and WRITE"
+
+logger = logging.getLogger(__name__)
 
 
 class Claims:
-    """The topic in which one application's workers claim tasks. It is created at the first claim. Several threads may use it."""
+    """The topic in which one application's workers claim tasks. It is created on demand. Several threads may use it."""
 
     def __init__(self, admin: Admin, topic: str) -> None:
         self._admin = admin
@@ -32,23 +36,42 @@ class Claims:
         self._has_topic = False
         self._turns = threading.Semaphore(AT_ONCE_MAX)
 
+    def obstacle(self) -> str | None:
+        """Make a claim as a trial, and return what an administrator must change so that claims succeed, or None."""
+        try:
+            self._claim(uuid4().hex.encode(), b"trial")
+        except AdminError as error:
+            if error.is_not_permitted:
+                return f"grant the worker {PERMISSIONS} on topic {self.topic!r}"
+            if isinstance(error, InvalidInput) or (isinstance(error, Refused) and error.code is ErrorCode.policy_violation):
+                return str(error)
+        return None  # an outage or a full disk ends by itself
+
     def win(self, locked: LockedRecord, stopped: threading.Event) -> bool:
         """Claim a task, and return whether this call is the first to do so.
 
-        It retries during an outage until `stopped` is set. Raises AdminError.
+        The task may exist nowhere else, so each error is retried. The last one is raised when `stopped` is set.
         """
         key = f"{locked.topic_id}:{locked.position.partition}:{locked.position.offset}".encode()
         writer = uuid4().hex.encode()
         while True:
             try:
-                with self._turns:
-                    self._ensure_topic()
-                    return is_first_writer(self._admin, self.topic, key=key, writer=writer)
+                return self._claim(key, writer)
             except AdminError as error:
-                self._has_topic = False
-                if stopped.is_set() or not (is_transient(error) or isinstance(error, NotFound)):
+                is_refused = not (is_transient(error) or isinstance(error, NotFound))
+                if is_refused:
+                    logger.error("a task waits in this worker until it can be claimed in topic %r: %s", self.topic, error)
+                if stopped.wait(REFUSED_RETRY_S if is_refused else RETRY_S):
                     raise
-            time.sleep(RETRY_S)
+
+    def _claim(self, key: bytes, writer: bytes) -> bool:
+        try:
+            with self._turns:
+                self._ensure_topic()
+                return is_first_writer(self._admin, self.topic, key=key, writer=writer)
+        except AdminError:
+            self._has_topic = False
+            raise
 
     def _ensure_topic(self) -> None:
         if not self._has_topic:

@@ -12,7 +12,7 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Callable
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 from celery.worker import state
@@ -44,6 +44,7 @@ class Gate:
         self._waiting: deque[Request] = deque()  # the prefetch count bounds it
         self._confirming: set[Request] = set()
         self._verdicts: deque[tuple[Request, bool]] = deque()  # of confirming tasks: whether they may begin
+        self._threadless: deque[Callable[[], None]] = deque()  # claims of confirming tasks, for which no thread could be started
         self._in_pool: set[Request] = set()
 
     def add(self, request: Request) -> None:
@@ -73,6 +74,8 @@ class Gate:
 
     def advance(self) -> bool:
         """Move one task a step further, and return False if none can move."""
+        if self._threadless and start_thread(self._threadless[0], "celery claim"):
+            self._threadless.popleft()
         if self._verdicts:
             request, may_begin = self._verdicts.popleft()
             self._confirming.discard(request)
@@ -107,24 +110,16 @@ class Gate:
     def _on_answer(self, request: Request, locked: LockedRecord, is_confirmed: bool) -> None:
         if is_confirmed and not locked.is_retry:
             self._decide(request, may_begin=True)
-        elif not start_thread(partial(self._claim, request, locked, is_confirmed=is_confirmed), "celery claim"):
-            logger.error("task %s[%s] may be lost: no thread can be started to claim it", request.name, request.id)
-            self._decide(request, may_begin=False)
+        elif not start_thread(claim := partial(self._claim, request, locked), "celery claim"):
+            self._threadless.append(claim)
 
-    def _claim(self, request: Request, locked: LockedRecord, *, is_confirmed: bool) -> None:
-        claims = request.message.channel.broker.claims
+    def _claim(self, request: Request, locked: LockedRecord) -> None:
         try:
-            may_begin = claims.win(locked, self.stopped)
-            if not may_begin:
-                logger.info("task %s[%s] is skipped, because it has begun before", request.name, request.id)
-        except AdminError as error:
-            # If no worker can claim, none begins a task in doubt, so a confirmed acknowledgment is enough. Without permissions
-            # that is the lasting state, and each failover would lose tasks.
-            may_begin = is_confirmed or error.is_not_permitted
-            if error.is_not_permitted:
-                _warn_of_refused_claims(claims.topic)
-            elif not may_begin:
-                logger.error("task %s[%s] may be lost, because it cannot be claimed: %s", request.name, request.id, error)
+            may_begin = request.message.channel.broker.claims.win(locked, self.stopped)
+        except AdminError:  # the worker has stopped, and has named the task
+            return
+        if not may_begin:
+            logger.info("task %s[%s] is skipped, because it has begun before", request.name, request.id)
         self._decide(request, may_begin=may_begin)
 
     def _decide(self, request: Request, *, may_begin: bool) -> None:
@@ -149,15 +144,6 @@ class Gate:
         finally:
             self._in_pool.discard(request)
             self.wake()
-
-
-@cache
-def _warn_of_refused_claims(topic: str) -> None:
-    logger.warning(
-        "a task without acks_late may run twice after a broken connection, because the worker may not claim tasks; "
-        "grant it CREATE, DESCRIBE_CONFIGS, READ and WRITE on topic %r",
-        topic,
-    )
 
 
 def _is_worker_stopping() -> bool:

@@ -9,7 +9,7 @@ from math import inf
 from typing import Any
 
 from celery import bootsteps
-from celery.exceptions import WorkerShutdown
+from celery.exceptions import ImproperlyConfigured, WorkerShutdown
 from celery.worker.consumer import Consumer
 from celery.worker.request import Request
 
@@ -40,6 +40,7 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
         self._gate = Gate(consumer.on_task_request, partial(_slot_count, consumer.pool))
         self._timer_entry: Any = None
         self._is_tick_due = False
+        self._has_started = False
         self._failure: Exception | None = None  # it has closed the gate, so it is raised even if its cause ends
         self._failed_at = self._settle_until = self._ticked_at = inf
         self._overdue: set[Request] = set()  # tasks in transit for which a reconnection is postponed
@@ -49,6 +50,9 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
             consumer.hub.reset = partial(self._reset_hub, consumer, consumer.hub.reset)
 
     def start(self, consumer: Consumer) -> None:
+        if not self._has_started:  # later, the worker may hold acknowledged tasks, and must not end
+            _require_claims(consumer)
+            self._has_started = True
         transport = consumer.connection.transport
         transport.advance_worker = partial(self._advance, consumer)
         self._gate.wake = transport.wake
@@ -142,6 +146,16 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
                 consumer.hub.run_once()
             elif not self._gate.advance():
                 time.sleep(SETTLE_CHECK_S)
+
+
+def _require_claims(consumer: Consumer) -> None:
+    """Raise ImproperlyConfigured if the worker has a task without `acks_late`, and could not claim it."""
+    if all(task.acks_late for task in consumer.app.tasks.values()):
+        return
+    if obstacle := consumer.task_consumer.channel.broker.claims.obstacle():
+        raise ImproperlyConfigured(
+            f"the worker cannot claim tasks, so one without acks_late could run twice: {obstacle}; or set task_acks_late"
+        )
 
 
 def _slot_count(pool: Any) -> int:

@@ -4,14 +4,14 @@ from unittest.mock import MagicMock
 from uuid import uuid4
 
 import pytest
-from celery.exceptions import WorkerShutdown
+from celery.exceptions import ImproperlyConfigured, WorkerShutdown
 from celery.worker import state
 from kombu import exceptions
 
 from quorumlog.admin import InvalidInput
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.admin.sharing.locked import LockedRecord, Record, RecordPosition
-from quorumlog.clients.celery import step
+from quorumlog.clients.celery import claims, gate, step
 from quorumlog.clients.celery.claims import SETTINGS, Claims
 from tests.admin.secured_cluster import secured
 from tests.support.waiting import wait_until
@@ -131,7 +131,7 @@ def test_a_running_task_keeps_its_slot_without_its_reservation(worker):
 @pytest.mark.sampled(every=2)
 @pytest.mark.process
 @pytest.mark.parametrize("granted", [[], [Operation.CREATE, Operation.DESCRIBE_CONFIGS, Operation.WRITE]])
-def test_a_worker_that_may_not_claim_begins_tasks_in_doubt_and_warns_once(worker, secured, name, caplog, granted):
+def test_a_worker_that_may_not_claim_does_not_start(worker, secured, name, granted):
     topic = f"{name}.kombu.claims"
     secured.root.topics.create(topic, partitions=1, configs=SETTINGS)
     for operation in granted:
@@ -140,17 +140,28 @@ def test_a_worker_that_may_not_claim_begins_tasks_in_doubt_and_warns_once(worker
         )
     pair = secured.authority.pair("alice")
     with secured.admin("SSL", {"ssl.certificate.location": str(pair.certificate), "ssl.key.location": str(pair.key)}) as alice:
-        for _ in range(2):
-            request = worker.receive(is_confirmed=False, claims=Claims(alice, topic))
-            wait_until(lambda request=request: worker.tick() or request in worker.passed)
-            state.task_ready(request)
-    [warning] = [record.message for record in caplog.records if topic in record.message]
-    assert "may run twice" in warning
-    assert "CREATE, DESCRIBE_CONFIGS, READ and WRITE" in warning
+        worker.consumer.task_consumer.channel.broker.claims = Claims(alice, topic)
+        worker.step.create(worker.consumer)
+        worker.consumer.app.tasks = {"early": MagicMock(acks_late=False)}
+        with pytest.raises(ImproperlyConfigured, match=f"CREATE, DESCRIBE_CONFIGS, READ and WRITE on topic '{topic}'"):
+            worker.step.start(worker.consumer)
+        worker.consumer.app.tasks = {"late": MagicMock(acks_late=True)}
+        worker.step.start(worker.consumer)
 
 
-def test_a_task_in_doubt_does_not_begin_if_its_claim_fails_for_another_reason(worker, caplog):
-    request = worker.receive(is_confirmed=False, claims=MagicMock(**{"win.side_effect": InvalidInput("no window")}))
-    wait_until(lambda: worker.tick() or request.id in caplog.text)
-    worker.tick()
+def test_a_task_in_doubt_waits_until_it_can_be_claimed(worker, monkeypatch, caplog):
+    monkeypatch.setattr(claims, "REFUSED_RETRY_S", 0.0)
+    monkeypatch.setattr(
+        claims, "is_first_writer", MagicMock(side_effect=[InvalidInput("refused"), InvalidInput("refused"), True])
+    )
+    request = worker.receive(is_confirmed=False, claims=Claims(MagicMock(), "kombu.claims"))
+    wait_until(lambda: worker.tick() or worker.passed == [request])
+    assert caplog.text.count("until it can be claimed") == 2
+
+
+def test_a_task_in_doubt_waits_for_a_thread(worker, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(gate, "start_thread", lambda *_: None)
+        request = worker.receive(is_confirmed=False, claims=MagicMock())
     assert worker.passed == []
+    wait_until(lambda: worker.tick() or worker.passed == [request])
