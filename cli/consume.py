@@ -1,19 +1,19 @@
 """`quorumlog consume`: print the records of topics, outside any consumer group or as a member of one."""
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
 
 import click
 from confluent_kafka import Message
 
-from quorumlog.admin import Admin, Servers
-from quorumlog.admin.records.continuity import Gap, offset_after, same_topic
+from quorumlog.admin import Servers
+from quorumlog.admin.records.continuity import OnDeleted, TopicWatch
 from quorumlog.admin.records.member import Member
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal, goal, open_spans, spans
 from quorumlog.admin.records.reading import Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
 from quorumlog.admin.wording import counted
+from quorumlog.cli.gaps import skip_deleted_option
 from quorumlog.cli.names import group_names
 from quorumlog.cli.options import admin_of, click_type_from, client_connection_option
 from quorumlog.cli.progress import notify
@@ -46,6 +46,7 @@ RESETS: dict[Goal, str] = {EARLIEST: "earliest", LATEST: "latest"}
 @click.option("--group", shell_complete=group_names, help="Read as a member of this consumer group, from its committed offsets.")
 @click.option("--timeout", "timeout_s", type=AnySeconds(), help="Stop if no record arrives for this time, such as 10 or 10s.")
 @click.option("-e", "--until-end", is_flag=True, help="Stop at the end offsets that the partitions have now.")
+@skip_deleted_option
 @showing_options
 @client_connection_option
 def consume(
@@ -58,6 +59,7 @@ def consume(
     group: str | None,
     timeout_s: float | None,
     until_end: bool,
+    on_deleted: OnDeleted,
     show: Callable[[Message], bool],
     bootstrap_servers: Servers,
 ) -> None:
@@ -74,7 +76,8 @@ def consume(
     terminal, control characters are escaped.
     JSON: one object per line, as `quorumlog produce --input json` reads it; what is not UTF-8 is in key_base64 and
     value_base64. YAML: one document per record. If --timeout comes before the end or --max, the exit status is 1.
-    It is also 1 if Ctrl-C or SIGTERM stops a command that has a limit.
+    It is also 1 if Ctrl-C or SIGTERM stops a command that has a limit, if records were deleted before they were read, or if a
+    topic is created again.
 
     --from and --until take an offset, -5 (the last five offsets of each partition), an age (90s, 15m, 2h, 1d) or a time
     (2025-01-31T12:00Z).
@@ -86,6 +89,8 @@ def consume(
     admin.transport.require_advertised()
     end = end or (LATEST if until_end else None)
     selected = select(admin, topics, partitions, is_regex=is_regex)
+    names = sorted({partition.topic for partition in selected})
+    topic_watch = TopicWatch.of(admin, names)
     committed = reads_committed(bootstrap_servers)
     if end is not None:
         wanted = spans(admin, selected, start, end, committed=committed)
@@ -94,36 +99,24 @@ def consume(
     with interruptible(has_end=any(limit is not None for limit in (end, count_max, timeout_s))):
         with ClusterWatch(bootstrap_servers, notify) as watch:
             if group is None:
-                topics_read = admin.metadata(sorted({partition.topic for partition in selected})).topics.values() if end else ()
-                with Reader(bootstrap_servers, {"auto.offset.reset": "error"} if end else None) as reader:
-                    messages = reader.follow(wanted, timeout_s, partial(_after_gap, admin))
+                with Reader(bootstrap_servers, watch=topic_watch) as reader:
+                    messages = reader.follow(wanted, timeout_s, on_deleted)
                     count = _show_all(messages, show, count_max, lambda _: watch.on_record())
                     is_complete = reader.is_complete
-                for topic in topics_read:
-                    same_topic(admin, topic.name, topic.id)
             else:
-                with Member(bootstrap_servers, group, reset=RESETS[start]) as member:
+                with Member(bootstrap_servers, group, reset=RESETS[start], on_deleted=on_deleted, watch=topic_watch) as member:
 
                     def done(message: Message) -> None:
                         watch.on_record()
                         member.done(message)
 
                     ends = {partition: span.end for partition, span in wanted.items()} if end else None
-                    count = _show_all(
-                        member.follow(sorted({partition.topic for partition in selected}), ends, timeout_s), show, count_max, done
-                    )
+                    count = _show_all(member.follow(names, ends, timeout_s), show, count_max, done)
                     is_complete = member.is_complete
         if end is not None and not is_complete and count != count_max:
             raise click.ClickException(f"the end was not reached: no record arrived for {timeout_s:g} s")
         if count_max is not None and count < count_max and end is None:
             raise click.ClickException(f"received only {count} of {counted(count_max, 'record')} within {timeout_s:g} s")
-
-
-def _after_gap(admin: Admin, gap: Gap) -> int:
-    """Warn that records were deleted before they were read, and return the offset at which to continue."""
-    start = offset_after(admin, gap)
-    notify(f"warning: the offsets {gap.offset} to {start - 1} of {gap.partition} were deleted before they were read")
-    return start
 
 
 def _show_all(

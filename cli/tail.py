@@ -6,11 +6,13 @@ import click
 from confluent_kafka import Message
 
 from quorumlog.admin import Servers
+from quorumlog.admin.records.continuity import OnDeleted, TopicWatch
 from quorumlog.admin.records.last import last_records
 from quorumlog.admin.records.positions import ENDLESS, Span, spans
 from quorumlog.admin.records.reading import Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
+from quorumlog.cli.gaps import skip_deleted_option
 from quorumlog.cli.options import admin_of, client_options
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
@@ -31,6 +33,7 @@ COUNT_MAX = 10_000  # this many records of each partition are held in memory
     help="Number of the most recent records to print.",
 )
 @click.option("-f", "--follow", is_flag=True, help="Keep printing new records, until Ctrl-C.")
+@skip_deleted_option
 @showing_options
 @client_options
 def tail(
@@ -39,6 +42,7 @@ def tail(
     partitions: Sequence[int],
     count: int,
     follow: bool,
+    on_deleted: OnDeleted,
     show: Callable[[Message], bool],
     bootstrap_servers: Servers,
 ) -> None:
@@ -52,11 +56,13 @@ def tail(
     """
     admin = admin_of(bootstrap_servers)
     logs = spans(admin, select(admin, topics, partitions, is_regex=is_regex), committed=reads_committed(bootstrap_servers))
-    with interruptible(has_end=not follow), Reader(bootstrap_servers) as reader:
+    topic_watch = TopicWatch.of(admin, (partition.topic for partition in logs))
+    with interruptible(has_end=not follow), Reader(bootstrap_servers, watch=topic_watch) as reader:
         for message in last_records(reader, logs, count):
             show(message)
         if follow:
             with ClusterWatch(bootstrap_servers, notify) as watch:
-                for message in reader.follow({partition: Span(log.end, ENDLESS) for partition, log in logs.items()}):
+                coming = {partition: Span(log.end, ENDLESS) for partition, log in logs.items()}
+                for message in reader.follow(coming, skip=on_deleted):
                     watch.on_record()
                     show(message)

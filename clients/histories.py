@@ -20,6 +20,7 @@ from quorumlog.admin.errors import partly
 from quorumlog.admin.records import clients
 from quorumlog.admin.records.continuity import OUT_OF_RANGE
 from quorumlog.admin.records.history import NO_EPOCH, OtherTopic, StoredPosition, lost, resume
+from quorumlog.admin.records.tombstones import PurgeInspector
 
 TIMEOUT_S = 10.0
 CLIENT_ID = "quorumlog-positions"
@@ -63,6 +64,7 @@ class Histories:
         self._settings = {name: value for name, value in settings.items() if name not in NOT_SHARED}
         self._admin: Admin | None = None
         self._is_decided = False
+        self.purges: PurgeInspector | None = None  # from the first request on, if `Admin` can be used
 
     def close(self) -> None:
         if self._admin is not None:
@@ -99,6 +101,7 @@ class Histories:
         except AdminError as error:
             return error
         self._admin = admin
+        self.purges = PurgeInspector(admin)
         return None
 
     @cached_property

@@ -1,13 +1,19 @@
-"""Decides whether a log still continues at a reader's position.
+"""Decides whether a log still continues at a reader's position. All our consumers take their verdicts from here.
 
 An offset has a meaning only in one topic, and after one sequence of leaders. Three events end that:
 
-deleted     retention or DeleteRecords has moved the log start offset beyond the position
-lost        the log was truncated below the position, after the election of a leader that was not in sync
-replaced    the topic was deleted and created again; librdkafka knows a topic only by its name
+RecordsDeleted   retention or DeleteRecords has moved the log start offset beyond the position
+RecordsLost      the log was truncated below the position, after the election of a leader that was not in sync
+TopicReplaced    the topic was deleted and created again; librdkafka knows a topic only by its name
+
+Offsets without a record inside the log are no gap: compaction and transactions leave them. `tombstones.py` says when such a hole
+may have held a deletion, and `history.py` checks a position that a program has stored.
 """
 
-from typing import NamedTuple
+import contextlib
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import NamedTuple, Self
 from uuid import UUID
 
 from confluent_kafka import KafkaError
@@ -24,6 +30,7 @@ UNKNOWN = {
     KafkaError._UNKNOWN_TOPIC,
     KafkaError._UNKNOWN_PARTITION,
 }
+TOPICS_EVERY_S = 2.0  # between two requests for the topic ids, while records arrive
 
 
 class Position(NamedTuple):
@@ -46,32 +53,87 @@ class Gap(NamedTuple):
         return self.error.code() in UNKNOWN
 
 
+class RecordsDeleted(AdminError):
+    """The cluster has deleted these offsets of a partition before a reader has read them."""
+
+    def __init__(self, partition: TopicPartition, offsets: range) -> None:
+        self.partition = partition
+        self.offsets = offsets
+        super().__init__(f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read")
+
+
 class RecordsLost(AdminError):
     """The cluster has lost or replaced records before a reader's position. `end` is that of the log now."""
 
-    def __init__(self, gap: Gap, start: int, end: int) -> None:
-        self.end, (topic, number) = end, gap.partition
+    def __init__(self, partition: TopicPartition, offset: int, *, start: int, end: int) -> None:
+        self.partition = partition
+        self.end = end
         super().__init__(
-            f"{topic}-{number} does not continue at offset {gap.offset}; it has {start} to {end}. The cluster has lost "
-            f"records, or replaced them, after a leader that was not in sync was elected ({gap.error.name()})"
+            f"{partition} does not continue at offset {offset}; it has {start} to {end}. The cluster has lost or replaced "
+            "records, as after the election of a leader that was not in sync, or the topic was created again"
         )
 
 
 class TopicReplaced(NotFound):
     """The topic was deleted, and a new topic was created with the same name."""
 
+    def __init__(self, name: str) -> None:
+        super().__init__(f"topic {name!r} was deleted, and created again")
 
-def offset_after(admin: Admin, gap: Gap) -> int:
-    """Return the log start offset, if deleted records have caused the gap. Raises RecordsLost otherwise."""
-    (log,) = admin.topics.watermarks([gap.partition]).values()
-    if log.start <= gap.offset:
-        raise RecordsLost(gap, log.start, log.end)
-    return log.start
+
+OnDeleted = Callable[[RecordsDeleted], None]
+"""Learns of records that were deleted before they were read. If it returns, the reader continues after them."""
+
+
+def explain(partition: TopicPartition, offset: int, *, start: int, end: int) -> RecordsDeleted | RecordsLost:
+    """Return why a log with the offsets from `start` to `end` does not continue at `offset`."""
+    if offset < start:
+        return RecordsDeleted(partition, range(offset, start))
+    return RecordsLost(partition, offset, start=start, end=end)
 
 
 def same_topic(admin: Admin, name: str, topic_id: UUID | str) -> Topic:
     """Describe a topic that must still have this id. Call it after reading. Raises NotFound and TopicReplaced."""
     topic = admin.topics.describe(name)
     if str(topic.id) != str(topic_id):
-        raise TopicReplaced(f"topic {name!r} was deleted, and created again")
+        raise TopicReplaced(name)
     return topic
+
+
+class TopicWatch:
+    """Notices that one of a consumer's topics was created again. `request_ids` returns the present ids, or raises AdminError."""
+
+    def __init__(self, request_ids: Callable[[Sequence[str]], Mapping[str, object]], topics: Iterable[str]) -> None:
+        self._request_ids = request_ids
+        self._topics = sorted(set(topics))
+        self._ids = request_ids(self._topics)
+        self._due_at = time.monotonic() + TOPICS_EVERY_S
+
+    @classmethod
+    def of(cls, admin: Admin, topics: Iterable[str]) -> Self:
+        """Watch topics with an admin client. Raises AdminError."""
+
+        def request_ids(names: Sequence[str]) -> dict[str, UUID]:
+            known = admin.metadata(names).topics
+            return {name: (known.get(name) or admin.topics.describe(name)).id for name in names}
+
+        return cls(request_ids, topics)
+
+    def check(self) -> None:
+        """Raise TopicReplaced if a topic has another id now, and AdminError if that cannot be checked."""
+        self._compare(self._request_ids(self._topics))
+
+    def on_records(self) -> None:
+        """Check the topics if that is due. If the cluster does not respond, the check is left to a later call."""
+        if time.monotonic() < self._due_at:
+            return
+        ids = self._ids
+        with contextlib.suppress(AdminError):
+            ids = self._request_ids(self._topics)
+        self._due_at = time.monotonic() + TOPICS_EVERY_S
+        self._compare(ids)
+
+    def _compare(self, ids: Mapping[str, object]) -> None:
+        for topic in self._topics:
+            if ids[topic] != self._ids[topic]:
+                raise TopicReplaced(topic)

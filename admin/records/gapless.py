@@ -14,7 +14,7 @@ from quorumlog.admin.records.block import Block
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
-from .continuity import Gap, offset_after, same_topic
+from .continuity import RecordsDeleted, TopicWatch
 from .headers import headers_of
 from .positions import EARLIEST, Goal, Span, spans
 from .reading import GAPLESS, Batching, Reader
@@ -47,40 +47,34 @@ class TopicReading:
 
     def __init__(self, admin: Admin, topic: str, wanted: Mapping[int, Span], notify: Callable[[str], None]) -> None:
         self._admin = admin
-        self._topic = topic
         self._notify = notify
         self._wanted = {TopicPartition(topic, number): span for number, span in wanted.items() if span.start < span.end}
-        self._topic_id = admin.topics.describe(topic).id if self._wanted else ""
+        self._watch = TopicWatch.of(admin, [topic]) if self._wanted else None
         self.epochs: dict[int, int | None] = {number: span.epoch for number, span in wanted.items()}
         self.deleted: list[tuple[TopicPartition, range]] = []
 
     def blocks(self) -> Iterator[Block]:
         """Yield all records of the spans, in blocks of one partition each. Raises AdminError."""
-        if not self._wanted:
+        if self._watch is None:
             return
-        with Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING) as reader:
+        with Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING, watch=self._watch) as reader:
             gathered: defaultdict[int, list[Message]] = defaultdict(list)
             count = size = 0
-            for batch in reader.batches(self._wanted, QUIET_S, self._skip_deleted):
+            for batch in reader.batches(self._wanted, QUIET_S, self._on_deleted):
                 for message in batch:
                     gathered[message.partition() or 0].append(message)
                 count = count + len(batch)
                 size = size + sum(map(len, batch))
                 if count >= BLOCK_RECORDS or size >= BLOCK_BYTES or reader.is_complete:
-                    same_topic(self._admin, self._topic, self._topic_id)
+                    self._watch.check()
                     yield from (self._block(number, messages) for number, messages in gathered.items())
                     gathered.clear()
                     count = size = 0
 
-    def _skip_deleted(self, gap: Gap) -> int:
-        """Report records that were deleted before they were read, and return the next offset. Raises AdminError."""
-        same_topic(self._admin, self._topic, self._topic_id)
-        start = offset_after(self._admin, gap)
-        number = gap.partition.partition
-        self._notify(f"{self._topic}-{number}: the cluster deleted offsets {gap.offset} to {start - 1} before they were read")
-        self.epochs[number] = None
-        self.deleted.append((gap.partition, range(gap.offset, start)))
-        return start
+    def _on_deleted(self, deleted: RecordsDeleted) -> None:
+        self._notify(str(deleted))
+        self.epochs[deleted.partition.partition] = None
+        self.deleted.append((deleted.partition, deleted.offsets))
 
     def _block(self, number: int, messages: Sequence[Message]) -> Block:
         """Convert messages of one partition to a block, and remember the leader epoch of the last one."""

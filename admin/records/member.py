@@ -12,7 +12,11 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.wire.ids import TopicPartition
 
 from . import clients
+from .continuity import OnDeleted, TopicWatch
 from .polling import BATCH_MAX, POLL_S, partition_of
+from .resets import ResetDetector
+
+COMMITTED_S = 60.0  # longer than a failover of the coordinator
 
 
 class Member:
@@ -26,18 +30,22 @@ class Member:
         reset: str = "earliest",
         commits_ends: bool = False,
         tolerates: Callable[[KafkaError], bool] = lambda _error: False,
+        on_deleted: OnDeleted | None = None,
+        watch: TopicWatch | None = None,
     ) -> None:
         """Create the consumer. `reset` says where to begin without a committed offset: earliest or latest.
 
-        With `commits_ends`, a member that follows its topics without `ends` also commits the end of a partition when it has
-        reached it, even if it has read no record there. `tolerates` selects errors that are ignored, so that librdkafka tries
-        again.
+        With `commits_ends`, a member that follows its topics without `ends` also commits the end of a partition in which the
+        group has no position yet. `tolerates` and `watch` are those of `Reader`. With `on_deleted`, the member notices gaps.
+        Without it, it applies `reset` there, as Kafka's own console consumer does.
         """
         self._servers = servers
         self._commits_ends = commits_ends
         self._tolerates = tolerates
+        self._watch = watch
         needed = {"group.id": group, "enable.auto.offset.store": False, "enable.partition.eof": True}
         self._consumer = clients.consumer(servers, {"enable.auto.commit": True, "auto.offset.reset": reset}, needed)
+        self._resets = ResetDetector(self._consumer, group, self._committed, on_deleted) if on_deleted else None
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
 
     def __enter__(self) -> Self:
@@ -57,11 +65,16 @@ class Member:
             self._consumer.subscribe(list(topics), on_assign=self._on_assign, on_revoke=self._on_revoke)
             last_s = time.monotonic()
             while quiet_s is None or time.monotonic() - last_s <= quiet_s:
-                for message in self._consumer.consume(BATCH_MAX, POLL_S):
+                messages = self._consumer.consume(BATCH_MAX, POLL_S)
+                if self._watch and messages:
+                    self._watch.on_records()
+                for message in self._resets.checked(messages) if self._resets else messages:
                     if self._is_wanted(message, ends):
                         yield message
                         last_s = time.monotonic()
                 if ends is not None and self.is_complete:
+                    if self._watch:
+                        self._watch.check()
                     return
 
     @property
@@ -73,12 +86,20 @@ class Member:
         """Store this record as processed, so that the group's next commit is past it."""
         self._store(message=message)
 
+    def _committed(self, partitions: list[confluent_kafka.TopicPartition]) -> list[confluent_kafka.TopicPartition]:
+        committed = self._consumer.committed(partitions, COMMITTED_S)
+        if errors := [partition.error for partition in committed if partition.error]:
+            raise KafkaException(errors[0])
+        return committed
+
     def _on_assign(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
         self._unread = (self._unread or set()) | {
             TopicPartition(partition.topic, partition.partition) for partition in partitions
         }
 
     def _on_revoke(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
+        if self._resets:
+            self._resets.forget(partitions)
         self._unread = (self._unread or set()) - {
             TopicPartition(partition.topic, partition.partition) for partition in partitions
         } or None
@@ -90,12 +111,13 @@ class Member:
             if self._tolerates(error):
                 return False
             raise KafkaException(error)
-        if ends is None:
-            if error is not None and self._commits_ends:
-                self._store(offsets=[confluent_kafka.TopicPartition(*partition_of(message), message.offset() or 0)])
-            return error is None
         partition = partition_of(message)
         offset = message.offset() or 0
+        if ends is None:
+            has_position = self._resets is not None and self._resets.has_position(partition)
+            if error is not None and (self._commits_ends or has_position):
+                self._store(offsets=[confluent_kafka.TopicPartition(*partition, offset)])  # behind the markers of transactions
+            return error is None
         end = ends.get(partition, 0)  # a partition may be newer than the ends
         if offset + (error is None) >= end and self._unread is not None:
             self._unread.discard(partition)

@@ -19,7 +19,7 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.wire.ids import TopicPartition
 
 from . import clients
-from .continuity import OUT_OF_RANGE, UNKNOWN, Gap, Position
+from .continuity import OUT_OF_RANGE, UNKNOWN, Gap, OnDeleted, Position, RecordsLost, TopicWatch, explain
 from .member import Member
 from .polling import BATCH_MAX, POLL_S, partition_of
 from .positions import Span
@@ -28,7 +28,7 @@ __all__ = ["Batching", "Gap", "Member", "Polled", "Reader", "partition_of"]
 
 QUIET_S = 30.0  # longer than a failover; a partition without a leader sends nothing
 SETTINGS = {
-    "auto.offset.reset": "earliest",  # retention may overtake a slow reader
+    "auto.offset.reset": "error",
     "fetch.queue.backoff.ms": 10,  # a full queue would wait for a second,
     "fetch.wait.max.ms": 100,  # and a request at the end of a partition for half a second
 }
@@ -37,6 +37,7 @@ GAPLESS = {  # `needed` by a reader that must notice each missing record
     "auto.offset.reset": "error",
     "check.crcs": True,
 }
+SKIPS_DELETED = {"auto.offset.reset": "earliest"}  # for a reader that only shows what a topic has now
 SMALL_QUEUE = {
     "queued.max.messages.kbytes": 4 << 10,
     "queued.min.messages": 10_000,
@@ -71,6 +72,8 @@ class Polled(NamedTuple):
 class Reader:
     """A consumer outside any group, for one pass after another. Use it in a `with` statement. Raises AdminError.
 
+    A pass stops with an error if the cluster has deleted records before they were read, or has lost records that were read.
+
     ```python
     with Reader(admin.servers) as reader:
         for message in reader.read(spans(admin, admin.topics.describe("orders").places())):
@@ -81,7 +84,9 @@ class Reader:
         servers: The cluster. If it is a configuration of librdkafka, errors of librdkafka are raised as KafkaException.
         settings: Settings of librdkafka, which those of `servers` override.
         needed: Settings of librdkafka that the result depends on.
-        tolerates: Selects errors that are ignored, so that librdkafka tries again.
+        tolerates: Selects errors that are ignored, so that librdkafka tries again. After OFFSET_OUT_OF_RANGE, it does so at
+            the start of the log.
+        watch: Lets a pass stop if its topic is created again.
     """
 
     def __init__(
@@ -92,12 +97,15 @@ class Reader:
         needed: Mapping[str, Any] | None = None,
         batching: Batching = SMALL_BATCHES,
         tolerates: Callable[[KafkaError], bool] = lambda _error: False,
+        watch: TopicWatch | None = None,
     ) -> None:
         self._servers = servers
         self._batching = batching
         self._tolerates = tolerates
+        self._watch = watch
         needed = {**(needed or {}), "enable.partition.eof": True}
-        self._consumer = clients.consumer(servers, {**SETTINGS, **(settings or {})}, needed)
+        skipping = SKIPS_DELETED if tolerates(KafkaError(KafkaError.OFFSET_OUT_OF_RANGE)) else {}
+        self._consumer = clients.consumer(servers, {**SETTINGS, **skipping, **(settings or {})}, needed)
         self._ends: dict[TopicPartition, int] = {}  # of the partitions that are not complete
         self._positions: dict[TopicPartition, Position] = {}
         self._at_once = 8  # until the size of the records is known
@@ -128,14 +136,11 @@ class Reader:
         return (message for batch in self.batches(wanted, quiet_s) for message in batch)
 
     def batches(
-        self,
-        wanted: Mapping[TopicPartition, Span],
-        quiet_s: float | None = QUIET_S,
-        skip: Callable[[Gap], int] | None = None,
+        self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None = QUIET_S, skip: OnDeleted | None = None
     ) -> Iterator[list[Message]]:
         """Yield all records of the spans in lists of a limited size. While nothing arrives, an empty list follows each poll.
 
-        `skip` returns the offset at which a partition continues after a gap. Without it, a gap is an error.
+        `skip` is called with the error about deleted records. If it returns, the pass continues after them.
         """
         yield from self._pass(wanted, quiet_s, skip)
         if self._ends:
@@ -143,33 +148,47 @@ class Reader:
             raise Unavailable(f"{min(self._ends)} sends no records for {quiet_s:g} s: {reason}")
 
     def follow(
-        self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None = None, skip: Callable[[Gap], int] | None = None
+        self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None = None, skip: OnDeleted | None = None
     ) -> Iterator[Message]:
         """Yield the records of the spans, and stop without an error if none arrives for `quiet_s`. A span can end at ENDLESS."""
         return (message for batch in self._pass(wanted, quiet_s, skip) for message in batch)
 
     def _pass(
-        self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None, skip: Callable[[Gap], int] | None
+        self, wanted: Mapping[TopicPartition, Span], quiet_s: float | None, skip: OnDeleted | None
     ) -> Iterator[list[Message]]:
         """Assign the spans, and yield the records of each poll until all are complete, or none arrives for `quiet_s`."""
         self.assign(wanted)
         last_s = time.monotonic()
         while self._ends and not self._is_idle(last_s, quiet_s):
             polled = self.poll()
+            if self._watch and polled.records:
+                self._watch.on_records()
             for gap in polled.gaps.values():
-                self._skip(gap, skip)
+                self._on_gap(gap, skip)
             yield polled.records
             last_s = time.monotonic() if polled.records else last_s
+        if self._watch and self.is_complete:
+            self._watch.check()
 
     def _is_idle(self, since_s: float, quiet_s: float | None) -> bool:
         return quiet_s is not None and time.monotonic() - since_s > quiet_s
 
-    def _skip(self, gap: Gap, skip: Callable[[Gap], int] | None) -> None:
-        """Continue a partition after a gap at the offset that `skip` returns, or raise the gap's error."""
+    def _on_gap(self, gap: Gap, skip: OnDeleted | None) -> None:
+        """Raise the error that explains a gap, or continue the partition after it if `skip` allows that."""
+        if self._watch:
+            self._watch.check()
         with clients.translated(self._servers):
-            if skip is None or gap.is_unknown:
+            if gap.is_unknown:
                 raise KafkaException(gap.error)
-        rest = Span(skip(gap), self._ends[gap.partition])
+        start = gap.offset
+        if gap.offset >= 0:  # otherwise librdkafka has failed to find the start or the end of the log, and tries again
+            log = self.span_of(gap.partition)
+            cause = explain(gap.partition, gap.offset, start=log.start, end=log.end)
+            if skip is None or isinstance(cause, RecordsLost):
+                raise cause
+            skip(cause)
+            start = log.start
+        rest = Span(start, self._ends[gap.partition])
         self.remove(gap.partition)
         self.add({gap.partition: rest})
 

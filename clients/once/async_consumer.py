@@ -23,6 +23,7 @@ from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, ConsumerRecord
 from aiokafka.errors import KafkaError, OffsetOutOfRangeError
 
 from quorumlog.admin.records.history import StoredPosition
+from quorumlog.admin.records.tombstones import PurgeInspector, holes_in
 from quorumlog.clients.histories import admin_without_retries, outcomes_of
 from quorumlog.clients.once import history_table, tables
 from quorumlog.clients.once.async_settings import servers_of
@@ -37,10 +38,13 @@ from quorumlog.clients.once.base import (
     Stop,
     collect_error,
     confirm_claims,
+    gap_at,
+    require_tombstones,
     with_fixed,
+    with_harmless_purges,
 )
 from quorumlog.clients.once.django_orm import WriteGuard
-from quorumlog.clients.once.errors import Fenced, GapError, suppress_transient_errors
+from quorumlog.clients.once.errors import Fenced, suppress_transient_errors
 from quorumlog.clients.once.event_ids import event_id_of, forget, is_first
 from quorumlog.clients.once.ownership import Claim, Partition
 
@@ -89,7 +93,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         The other arguments are those of `Consumer`.
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
-        self._write_guard = WriteGuard(refuses=refuse_other_writes)
+        self._write_guard = WriteGuard(refuses=refuse_other_writes is not False)
         self._topics = topics
         self._begin = database.begin
         self._settings = settings_of(settings, group)
@@ -97,6 +101,7 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         self._reporting = Interval(REPORT_EVERY_S)
         self._admin = admin_without_retries(servers) if (servers := servers_of(settings)) else None
         self._has_histories = self._admin is not None
+        self._purges = PurgeInspector(self._admin) if self._admin else None
         if self._admin is None:
             log.warning("with this SASL mechanism, only once.Consumer notices that the cluster has lost records")
 
@@ -151,9 +156,11 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         try:
             fetched = await self._consumer.getmany(timeout_ms=int(timeout_s * 1000), max_records=self._records_max)
         except OffsetOutOfRangeError as error:
-            [partition, *_] = error.args[0]
-            self._set_aside((*partition,))
-            raise GapError(*partition) from error
+            [(tp, offset), *_] = error.args[0].items()
+            self._set_aside((*tp,))
+            starts = await self._consumer.beginning_offsets([tp])
+            ends = await self._consumer.end_offsets([tp])
+            raise gap_at((*tp,), offset, start=starts[tp], end=ends[tp]) from error
         # A rebalance can happen while a transaction is awaited. The claims are those of the time at which the records were read.
         waiting = {(*tp,): (self._ownership.claim_of((*tp,)), records) for tp, records in fetched.items()}
         count = 0
@@ -177,6 +184,9 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         position = position_after(claim, records)
         next_offset = position.offset
         try:
+            if len(records) < next_offset - claim.offset:
+                holes = holes_in(range(claim.offset, next_offset), ((record.offset, record.timestamp) for record in records))
+                await asyncio.to_thread(require_tombstones, claim, holes, self._purges)
             async with self._begin() as target:
                 await target.run_sync(tables.advance, self._group, claim, next_offset)
                 if self._has_histories:
@@ -223,8 +233,9 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
             with collect_error(errors, partition):
                 stored[partition] = await self._claim(partition)
         claims, unconfirmed = await self._confirmed(stored)
-        for partition, claim in claims.items():
+        for partition, confirmed in claims.items():
             with collect_error(errors, partition):
+                claim = await asyncio.to_thread(with_harmless_purges, stored[partition], confirmed, self._purges)
                 if self._has_histories and claim != stored[partition]:
                     await self._in_transaction(tables.store_confirmed, self._group, claim)
                 self._continue(claim)

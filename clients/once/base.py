@@ -5,10 +5,14 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Literal, Protocol, get_args
 
+from quorumlog.admin import AdminError, TopicPartition
+from quorumlog.admin.records.continuity import RecordsDeleted, explain
 from quorumlog.admin.records.history import Diverged, StoredPosition
+from quorumlog.admin.records.tombstones import Hole, PurgeInspector
 from quorumlog.admin.rewinds import ONCE_NOTE
 from quorumlog.clients.histories import Outcomes
 from quorumlog.clients.once.errors import Fenced, GapError, OnceError, Unconfirmed, is_transient
@@ -81,8 +85,43 @@ def confirm_claims(
             elif isinstance(outcome, Diverged):
                 errors[topic, number] = GapError(topic, number, str(outcome), outcome.offset)
             else:
-                errors[topic, number] = (OnceError if outcome.is_not_permitted else Unconfirmed)(str(outcome))
+                errors[topic, number] = _unconfirmed(outcome)
     return confirmed_claims, errors
+
+
+def with_harmless_purges(stored: Claim, confirmed: Claim, purges: PurgeInspector | None) -> Claim:
+    """Return the confirmed claim, with its `harmless_to` if it had no history and so begins now. Raises OnceError."""
+    if purges is None or stored.last_known.topic_id:
+        return confirmed
+    try:
+        return replace(confirmed, harmless_to=purges.harmless_to(TopicPartition(*confirmed.partition)))
+    except AdminError as error:
+        raise _unconfirmed(error) from error
+
+
+def require_tombstones(claim: Claim, holes: Iterable[Hole], purges: PurgeInspector | None) -> None:
+    """Raise GapError if compaction may have removed a needed tombstone from holes after the claim's offset. Raises OnceError."""
+    partition = TopicPartition(*claim.partition)
+    try:
+        offsets = purges and purges.suspect(partition, holes, harmless_to=claim.harmless_to)
+    except AdminError as error:
+        raise _unconfirmed(error) from error
+    if offsets:
+        cause = (
+            f"{partition}: compaction has removed offsets {offsets.start} to {offsets.stop - 1} before they were read, so the "
+            "consumer may have missed deletions. Build its results again from offset 0, or keep them"
+        )
+        raise GapError(*partition, cause, claim.offset)
+
+
+def gap_at(partition: Partition, offset: int, *, start: int, end: int) -> GapError:
+    """Return the error for an offset at which a log with the offsets from `start` to `end` does not continue."""
+    cause = explain(TopicPartition(*partition), offset, start=start, end=end)
+    return GapError(*partition, str(cause), start if isinstance(cause, RecordsDeleted) else None)
+
+
+def _unconfirmed(error: AdminError) -> OnceError:
+    return (OnceError if error.is_not_permitted else Unconfirmed)(str(error))
 
 
 class BaseConsumer(ABC):

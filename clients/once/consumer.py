@@ -24,6 +24,7 @@ from confluent_kafka import OFFSET_END, KafkaError, KafkaException, Message, Top
 from quorumlog.admin import AdminError
 from quorumlog.admin.records.continuity import OUT_OF_RANGE
 from quorumlog.admin.records.headers import headers_of
+from quorumlog.admin.records.tombstones import holes_in
 from quorumlog.clients.histories import Histories
 from quorumlog.clients.once.base import (
     RECORDS_MAX,
@@ -36,10 +37,13 @@ from quorumlog.clients.once.base import (
     Stop,
     collect_error,
     confirm_claims,
+    gap_at,
+    require_tombstones,
     with_fixed,
+    with_harmless_purges,
 )
 from quorumlog.clients.once.django_orm import WriteGuard
-from quorumlog.clients.once.errors import GapError, suppress_transient_errors
+from quorumlog.clients.once.errors import suppress_transient_errors
 from quorumlog.clients.once.event_ids import event_id_of
 from quorumlog.clients.once.ownership import Claim, Partition
 from quorumlog.clients.once.stores import OffsetStore, store_for
@@ -99,10 +103,8 @@ def fetch_position(partition: Partition, claim: Claim | None) -> TopicPartition:
     return TopicPartition(*partition, claim.offset, leader_epoch=claim.position.exact_epoch)
 
 
-def failure_of(message: Message, error: KafkaError) -> Exception | None:
+def failure_of(error: KafkaError) -> Exception | None:
     """Return the exception to raise for a polled error, or log it and return None if librdkafka will retry."""
-    if error.code() in OUT_OF_RANGE:
-        return GapError(*partition_of(message))
     if error.fatal() or error.code() in REFUSALS:
         return KafkaException(error)
     log.warning("%s", error.str())
@@ -142,11 +144,10 @@ class Consumer(BaseConsumer):
         records_max   the most records in one transaction
         retry_s       how long to retry a failing database before its error is raised
 
-        With `refuse_other_writes`, a write with Django outside the consumer's transaction raises OnceError; otherwise it logs a
-        warning. The default is to refuse only if `database` is Django's.
+        A write with Django outside the consumer's transaction raises OnceError, unless `refuse_other_writes` is False.
         """
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
-        self._write_guard = WriteGuard(refuses=refuse_other_writes)
+        self._write_guard = WriteGuard(refuses=refuse_other_writes is not False)
         self._rebalances = 0
         self._has_read = False  # since the last request for the topic ids
         self._store: OffsetStore = store_for(database, remember)
@@ -189,16 +190,30 @@ class Consumer(BaseConsumer):
             error = message.error()
             if error is None or error.code() == KafkaError._PARTITION_EOF:
                 waiting.setdefault(partition_of(message), []).append(message)
-            elif failure := failure_of(message, error):
+            elif error.code() in OUT_OF_RANGE:
+                waiting.setdefault(partition_of(message), [])
+                self._failure = self._explain_gap(partition_of(message)) or self._failure
+            elif failure := failure_of(error):
                 self._failure = failure
-                if isinstance(failure, GapError):
-                    waiting.setdefault(partition_of(message), [])
         try:
             return self._process_all(waiting, handle)
         finally:
             for partition in waiting:  # after an error. They are read again if the caller continues
                 if self._ownership.claim_of(partition):
                     self._set_aside(partition)
+
+    def _explain_gap(self, partition: Partition) -> Exception | None:
+        """Return the error for an offset that is not in the log. Without one, the partition is claimed and read again."""
+        claim = self._ownership.claim_of(partition)
+        if claim is None:
+            return None
+        try:
+            start, end = self._consumer.get_watermark_offsets(TopicPartition(*partition), timeout=REQUEST_TIMEOUT_S)
+        except KafkaException as error:
+            log.warning("%s-%s does not continue at offset %s, and is read again: %s", *partition, claim.offset, error)
+            self._set_aside(partition)
+            return None
+        return gap_at(partition, claim.offset, start=start, end=end)
 
     def _receive(self, timeout_s: float) -> list[Message]:
         """Wait for one message, and return it with those that are already available.
@@ -242,6 +257,9 @@ class Consumer(BaseConsumer):
         claim = replace(claim, last_known=claim.last_known.advanced(next_offset, records[-1] if records else None))
         event_ids = [event_id_of(headers_of(record)) for record in records] if self._by_event_id else []
         try:
+            if len(records) < next_offset - claim.offset:
+                stamps = ((record.offset() or 0, record.timestamp()[1]) for record in records)
+                require_tombstones(claim, holes_in(range(claim.offset, next_offset), stamps), self._histories.purges)
             with self._store.advance(self._group, claim, next_offset, event_ids) as (target, is_new):
                 new_records = (
                     [record for record, is_unseen in zip(records, is_new, strict=True) if is_unseen] if event_ids else records
@@ -309,10 +327,11 @@ class Consumer(BaseConsumer):
             with collect_error(errors, partition):
                 stored[partition] = self._claim(partition)
         claims, unconfirmed = confirm_claims(stored.values(), self._histories.resume)
-        for partition, claim in claims.items():
-            if claim != stored[partition]:
-                with collect_error(errors, partition):
-                    self._store.store_confirmed(self._group, claim)
+        for partition in claims:
+            with collect_error(errors, partition):
+                claims[partition] = with_harmless_purges(stored[partition], claims[partition], self._histories.purges)
+                if claims[partition] != stored[partition]:
+                    self._store.store_confirmed(self._group, claims[partition])
         return {partition: claim for partition, claim in claims.items() if partition not in errors}, errors | unconfirmed
 
     def _continue_at(self, position: TopicPartition) -> None:

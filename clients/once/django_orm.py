@@ -3,7 +3,6 @@
 Django is imported only if the service has imported it.
 """
 
-import logging
 import re
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -13,11 +12,9 @@ from typing import Any
 
 from quorumlog.clients.once.errors import OnceError
 
-log = logging.getLogger(__name__)
-
 WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE)\b", re.IGNORECASE)
 # With asyncio, other tasks use the same connections as the handler.
-_active_guard: ContextVar[WriteGuard | None] = ContextVar("active_guard", default=None)
+_is_guarded = ContextVar("is_guarded", default=False)
 
 
 def is_django(target: object) -> bool:
@@ -43,14 +40,10 @@ def atomic(alias: str) -> Iterator[Any]:
 
 
 class WriteGuard:
-    """Refuses a handler's writes with Django outside the consumer's transaction, or warns once for each database.
+    """Refuses a handler's writes with Django outside the consumer's transaction. Without `refuses`, it does nothing."""
 
-    If `refuses` is None, they are refused only if that transaction is Django's, where a handler expects the ORM to take part.
-    """
-
-    def __init__(self, *, refuses: bool | None) -> None:
+    def __init__(self, *, refuses: bool) -> None:
         self._refuses = refuses
-        self._warned: set[str] = set()
 
     @contextmanager
     def watching(self, target: object) -> Iterator[None]:
@@ -71,16 +64,14 @@ class WriteGuard:
 
     @contextmanager
     def _activated(self) -> Iterator[None]:
-        token = _active_guard.set(self)
+        token = _is_guarded.set(self._refuses)
         try:
             yield
         finally:
-            _active_guard.reset(token)
+            _is_guarded.reset(token)
 
     def _watch_connections(self, target: object) -> ExitStack:
         """Check the statements of this thread's connections, except `target`, until the returned stack is closed."""
-        if self._refuses is None:
-            self._refuses = is_django(target)
         watches = ExitStack()
         if _is_configured():
             from django.db import connections
@@ -90,18 +81,6 @@ class WriteGuard:
                     watches.enter_context(connection.execute_wrapper(_check_statement))
         return watches
 
-    def on_write(self, alias: str) -> None:
-        """Raise OnceError or log a warning, for a write to Django's database `alias` outside the transaction."""
-        problem = (
-            f"the function writes to Django's database {alias!r} outside the consumer's transaction, so a retry would write "
-            f"twice; pass django.db.connections[{alias!r}] to once.Consumer as its database"
-        )
-        if self._refuses:
-            raise OnceError(f"{problem}, or refuse_other_writes=False if a repetition is harmless")
-        if alias not in self._warned:
-            self._warned.add(alias)
-            log.warning("%s, unless a repetition is harmless", problem)
-
 
 def _is_configured() -> bool:
     return "django.db" in sys.modules and sys.modules["django.conf"].settings.configured
@@ -110,7 +89,11 @@ def _is_configured() -> bool:
 def _check_statement(
     execute: Callable[..., object], sql: object, values: object, many: bool, context: Mapping[str, Any]
 ) -> object:
-    guard = _active_guard.get()
-    if guard is not None and WRITE.match(str(sql)):
-        guard.on_write(context["connection"].alias)
+    if _is_guarded.get() and WRITE.match(str(sql)):
+        alias = context["connection"].alias
+        raise OnceError(
+            f"the function writes to Django's database {alias!r} outside the consumer's transaction, so a retry would write "
+            f"twice; pass django.db.connections[{alias!r}] to once.Consumer as its database, or refuse_other_writes=False if a "
+            "repetition is harmless"
+        )
     return execute(sql, values, many, context)

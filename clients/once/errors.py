@@ -25,19 +25,17 @@ class Unconfirmed(OnceError):
 
 
 class GapError(OnceError):
-    """The error when the log does not continue at the stored offset, for example because records were deleted or lost.
+    """The error when the log does not continue at the stored offset, or compaction may have removed an unread tombstone.
 
-    `offset` is that of the first lost record, if it is known.
+    `offset` is where the consumer can continue if the gap is acceptable, or None if that is not known.
     """
 
     def __init__(self, topic: str, partition: int, cause: str = GONE, offset: int | None = None) -> None:
         self.topic = topic
         self.partition = partition
         self.offset = offset
-        super().__init__(
-            f"the stored offset of {topic}-{partition} is not in the log: {cause}; "
-            f"`once.move_to` lets the consumer continue at {'another offset' if offset is None else f'offset {offset}'}"
-        )
+        where = "another offset" if offset is None else f"offset {offset}"
+        super().__init__(f"{cause}; `once.move_to` lets the consumer continue in {topic}-{partition} at {where}")
 
 
 TRANSIENT_ERRORS = {

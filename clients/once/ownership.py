@@ -30,6 +30,7 @@ class Claim:
     epoch: int  # grows with each claim or `move_to`; the database refuses writes with an older one
     offset: int  # of the next record
     last_known: StoredPosition = NO_HISTORY  # the last known topic id and leader epoch; `offset` above overrides its offset
+    harmless_to: int = 0  # of a compacted topic: the consumer began too late to need a tombstone below this offset
 
     @property
     def position(self) -> StoredPosition:
@@ -41,13 +42,20 @@ class Claim:
         return replace(self, offset=position.offset, last_known=position)
 
     def history(self, offset: int | None = None) -> str:
-        """Return the JSON to store with `offset` (by default the current one): the fields of a StoredPosition."""
-        return json.dumps(self.position if offset is None else self.last_known.advanced(offset))
+        """Return the JSON to store with `offset` (by default the current one).
+
+        It has the fields of a StoredPosition, and then `harmless_to` until the consumer has reached that.
+        """
+        position = self.position if offset is None else self.last_known.advanced(offset)
+        return json.dumps([*position, self.harmless_to] if position.offset < self.harmless_to else position)
 
     def with_history(self, text: str | bytes) -> Self:
         """Return the claim with the topic id and leader epoch from a stored history, unless that belongs to another offset."""
-        position = StoredPosition(*json.loads(text))
-        return self.with_position(position) if position.offset == self.offset else self
+        offset, topic_id, epoch, epoch_offset, *rest = json.loads(text)
+        if offset != self.offset:
+            return self
+        position = StoredPosition(offset, topic_id, epoch, epoch_offset)
+        return replace(self, last_known=position, harmless_to=rest[0] if rest else 0)
 
 
 class Ownership:
@@ -77,7 +85,7 @@ class Ownership:
         """Advance a partition's claim after its transaction was committed, and reset its backoff."""
         claim = self._claims[partition]
         assert next_offset > claim.offset, (claim, next_offset)
-        self._claims[partition] = Claim(partition, claim.epoch, next_offset, last_known)
+        self._claims[partition] = replace(claim, offset=next_offset, last_known=last_known)
         self._failures.pop(partition, None)
         self._failed_since.pop(partition, None)
 

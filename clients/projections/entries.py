@@ -6,14 +6,16 @@ A view is rebuilt beside the old one. So each storage can create its `successor`
 import json
 import sqlite3
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import batched
 from pathlib import Path
 from typing import Any, Protocol
 
-Change = tuple[str, bytes | None]
-"""A key and its new value. None deletes it."""
-ENTRY_BYTES = 180  # measured: 120 to 180 for an entry of a dictionary, apart from the characters of the key and the value
+Change = tuple[str, bytes | None, int]
+"""A key, its new value, and the partition of the record. The value None deletes the key."""
+ENTRY_BYTES = 220  # at most, for the entries of both dictionaries, apart from the characters of the key and the value
+KEYS_PER_QUERY = 500
 
 
 class ViewError(Exception):
@@ -31,6 +33,9 @@ class Entries(Protocol):
     def get(self, key: str) -> bytes | None: ...
     def keys(self) -> Sequence[str]: ...
     def __len__(self) -> int: ...
+
+    def partitions_of(self, keys: Collection[str]) -> dict[str, int]:
+        """Return from which partition each of these keys has its value, as far as that is known."""
 
     def apply(self, changes: Iterable[Change], positions: dict[int, int]) -> None:
         """Apply the changes in order, and store the new positions together with them."""
@@ -55,6 +60,7 @@ class MemoryEntries:
         self._bytes_max = bytes_max
         self._bytes = 0
         self._values: dict[str, bytes] = {}
+        self._partitions: dict[str, int] = {}
 
     def get(self, key: str) -> bytes | None:
         return self._values.get(key)
@@ -65,13 +71,17 @@ class MemoryEntries:
     def __len__(self) -> int:
         return len(self._values)
 
+    def partitions_of(self, keys: Collection[str]) -> dict[str, int]:
+        return {key: self._partitions[key] for key in keys if key in self._partitions}
+
     def apply(self, changes: Iterable[Change], positions: dict[int, int]) -> None:
-        for key, value in changes:
+        for key, value, partition in changes:
             before = self._values.get(key)
             if before is not None:
                 self._bytes -= len(before) + len(key) + ENTRY_BYTES
             if value is None:
                 self._values.pop(key, None)
+                self._partitions.pop(key, None)
                 continue
             self._bytes += len(value) + len(key) + ENTRY_BYTES
             if self._bytes > self._bytes_max:
@@ -80,6 +90,7 @@ class MemoryEntries:
                     "raise memory_max_bytes, or give a path to keep it on disk"
                 )
             self._values[key] = value
+            self._partitions[key] = partition
         self.positions = self.positions | positions
 
     def successor(self) -> MemoryEntries:
@@ -96,7 +107,7 @@ class DiskEntries:
     """A view's storage in a table of a SQLite file. One thread writes, several read.
 
     state        one row: the number of the complete table, and JSON: topic, topic id, positions, epochs, complete_ms
-    entries_N    key, value
+    entries_N    key, value, partition_ (NULL in rows from quorumlog 0.6)
     """
 
     def __init__(self, file: ViewFile, topic: str, number: int, about: dict[str, Any]) -> None:
@@ -110,6 +121,8 @@ class DiskEntries:
         self.topic_id: str = about.get("topic_id", "")
         with self._file.transaction() as connection:
             connection.execute(f"CREATE TABLE IF NOT EXISTS {self._table} (key blob PRIMARY KEY, value blob) WITHOUT ROWID")
+            if not self._file.read("SELECT 1 FROM pragma_table_info(?) WHERE name = 'partition_'", self._table):
+                connection.execute(f"ALTER TABLE {self._table} ADD COLUMN partition_ integer")
 
     def get(self, key: str) -> bytes | None:
         row = self._file.read(f"SELECT value FROM {self._table} WHERE key = ?", encoded(key))
@@ -122,13 +135,22 @@ class DiskEntries:
     def __len__(self) -> int:
         return int(self._file.read(f"SELECT count(*) FROM {self._table}")[0])
 
+    def partitions_of(self, keys: Collection[str]) -> dict[str, int]:
+        partitions: dict[str, int] = {}
+        for chunk in batched(map(encoded, keys), KEYS_PER_QUERY, strict=False):
+            marks = ",".join("?" * len(chunk))
+            query = f"SELECT key, partition_ FROM {self._table} WHERE partition_ NOT NULL AND key IN ({marks})"
+            with self._file.lock:
+                partitions |= {decoded(key): partition for key, partition in self._file.connection.execute(query, chunk)}
+        return partitions
+
     def apply(self, changes: Iterable[Change], positions: dict[int, int]) -> None:
-        latest = {encoded(key): value for key, value in changes}
+        latest = {encoded(key): (value, partition) for key, value, partition in changes}
         with self._file.transaction() as connection:
-            gone = [(key,) for key, value in latest.items() if value is None]
+            gone = [(key,) for key, (value, _) in latest.items() if value is None]
             connection.executemany(f"DELETE FROM {self._table} WHERE key = ?", gone)
-            kept = [(key, value) for key, value in latest.items() if value is not None]
-            connection.executemany(f"INSERT OR REPLACE INTO {self._table} VALUES (?, ?)", kept)
+            kept = [(key, value, partition) for key, (value, partition) in latest.items() if value is not None]
+            connection.executemany(f"INSERT OR REPLACE INTO {self._table} VALUES (?, ?, ?)", kept)
             self.positions = self.positions | positions
             connection.execute("UPDATE state SET about = ? WHERE number = ?", (self._about(), self._number))
 

@@ -57,8 +57,12 @@ class Projection:
     Change `version` when you change `fill` or the columns.
     """
 
-    def __init__(self, name: str, *, version: int, topics: Sequence[str], tables: Sequence[Table], fill: Fill) -> None:
+    def __init__(
+        self, name: str, *, version: int, topics: Sequence[str], tables: Sequence[Table], fill: Fill, allow_partial: bool = False
+    ) -> None:
         """Define the projection, without accessing the database.
+
+        With `allow_partial`, a new version may be built although the topics have deleted records that the live one has read.
 
         Raises ProjectionError for an invalid name or version, and for tables that name a schema or have foreign keys. A foreign
         key would refer to another version.
@@ -73,6 +77,7 @@ class Projection:
         self.version = version
         self.topics = tuple(topics)
         self.tables = {table.name: _with_version(table, version) for table in tables}
+        self.allow_partial = allow_partial
         self._fill = fill
 
     @property
@@ -100,6 +105,8 @@ class Projection:
         """
         self.create(engine)
         build = _Build(self, engine, settings)
+        if not build.is_over:
+            build.begin(stop)
         check_at = 0.0
         with _ProjectionConsumer(self.consumer, self.topics, engine, settings, records_max=records_max) as consumer:
             while stop is None or not stop.is_set():
@@ -148,6 +155,16 @@ class _Build:
         self._succeeded_at = time.monotonic()
         existing = versions.versions_of(engine, projection.name)
         self.is_over = any(version.is_complete and version.number == projection.version for version in existing)
+
+    def begin(self, stop: Stop | None) -> None:
+        """Store where a new version begins. Raises ProjectionError if it would lack records that the live version has read."""
+        projection = self._projection
+
+        def begin() -> None:
+            starts = {client.topic: client.starts() for client in self._topics}
+            versions.begin(self._engine, projection.name, projection.version, starts, allow_partial=projection.allow_partial)
+
+        persist(begin, RETRY_S, lambda error: isinstance(error, KafkaException | DBAPIError) and not (stop and stop.is_set()))
 
     def check(self, now: float) -> Progress:
         """Return the build's progress, and finish the version if it has caught up.

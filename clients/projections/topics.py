@@ -1,4 +1,4 @@
-"""Requests a topic's end offsets, its id, and how long it keeps tombstones."""
+"""Requests a topic's first and end offsets, its id, and how long it keeps tombstones."""
 
 import logging
 import math
@@ -42,7 +42,7 @@ class TopicEnds:
 
 
 class TopicInspector:
-    """A client that requests the end offsets, id and tombstone retention of one topic. Every method can raise KafkaException."""
+    """A client that requests the offsets, id and tombstone retention of one topic. Every method can raise KafkaException."""
 
     def __init__(self, topic: str, settings: Mapping[str, Any]) -> None:
         self.topic = topic
@@ -50,10 +50,16 @@ class TopicInspector:
 
     def ends(self) -> TopicEnds:
         at_ms = now_ms()
-        latest = OffsetSpec.latest()
-        requests = {TopicPartition(self.topic, partition.id): latest for partition in self._described().partitions}
+        return TopicEnds(at_ms, self._offsets(OffsetSpec.latest()))
+
+    def starts(self) -> dict[int, int]:
+        """Request the log start offset of each partition."""
+        return self._offsets(OffsetSpec.earliest())
+
+    def _offsets(self, which: OffsetSpec) -> dict[int, int]:
+        requests = {TopicPartition(self.topic, partition.id): which for partition in self._described().partitions}
         futures = self._client.list_offsets(requests, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=TIMEOUT_S)
-        return TopicEnds(at_ms, {tp.partition: int(future.result(2 * TIMEOUT_S).offset) for tp, future in futures.items()})
+        return {tp.partition: int(future.result(2 * TIMEOUT_S).offset) for tp, future in futures.items()}
 
     def _described(self) -> Any:
         """Describe the topic. Unlike a metadata request, this never creates it."""

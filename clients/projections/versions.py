@@ -11,16 +11,21 @@ quorumlog_projections has one row for each version:
 complete     whether it has ever reached the ends of its topics. From then on, readers can switch to it.
 live         whether readers use it
 tables_      the names of its tables, as JSON
+
+quorumlog_offsets has the offsets of each version, and under a second name those at which it began.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from sqlalchemy import Connection, Engine, inspect, text
 from sqlalchemy.exc import DBAPIError
 
+from quorumlog.admin import TopicPartition
+from quorumlog.admin.records.continuity import RecordsDeleted
 from quorumlog.clients.once.statements import execute, insert_new, kind_of
+from quorumlog.clients.once.tables import begin_topic, has_begun, offsets_of
 
 TABLE = """\
 CREATE TABLE IF NOT EXISTS quorumlog_projections (
@@ -72,6 +77,36 @@ def switch_to(engine: Engine, projection: str, number: int) -> None:
         _switch(connection, version)
 
 
+def begin(engine: Engine, projection: str, number: int, starts: Mapping[str, Mapping[int, int]], *, allow_partial: bool) -> None:
+    """Store that a version begins at these offsets, by topic and partition, except in topics where it has begun already.
+
+    Raises ProjectionError if the live version has read earlier records, unless `allow_partial` is true.
+    """
+    with engine.begin() as connection:
+        consumer = consumer_of(projection, number)
+        new = {topic: offsets for topic, offsets in starts.items() if not has_begun(connection, consumer, topic)}
+        for live in _versions(connection, projection):
+            if live.is_live and not allow_partial:
+                _require_records_of(connection, live, new)
+        for topic, offsets in new.items():
+            begin_topic(connection, consumer, topic, offsets)
+            begin_topic(connection, _firsts_of(projection, number), topic, offsets)
+
+
+def _require_records_of(connection: Connection, live: Version, starts: Mapping[str, Mapping[int, int]]) -> None:
+    """Raise ProjectionError if logs that begin at `starts` lack records that a version has read."""
+    firsts = offsets_of(connection, _firsts_of(live.projection, live.number))
+    for topic, number in sorted(offsets_of(connection, consumer_of(live.projection, live.number))):
+        first = firsts.get((topic, number), 0)
+        start = starts.get(topic, {}).get(number, 0)
+        if first < start:
+            raise ProjectionError(
+                f"{RecordsDeleted(TopicPartition(topic, number), range(first, start))} by the new version of {live.projection}, "
+                f"so its tables would lack what version {live.number} has. If they need only the records that remain, define the "
+                "projection with allow_partial=True"
+            )
+
+
 def finish(engine: Engine, projection: str, number: int) -> None:
     """Record that a version is complete, and switch readers to it unless they use a later one. A second call does nothing."""
     with engine.begin() as connection:
@@ -120,6 +155,7 @@ def drop(engine: Engine, projection: str, number: int) -> None:
         values = {"projection": projection, "number": number, "consumer": consumer_of(projection, number)}
         execute(connection, "DELETE FROM quorumlog_projections WHERE projection = :projection AND version = :number", values)
         execute(connection, "DELETE FROM quorumlog_offsets WHERE consumer = :consumer", values)
+        execute(connection, "DELETE FROM quorumlog_offsets WHERE consumer = :name", {"name": _firsts_of(projection, number)})
         if inspect(connection).has_table("quorumlog_histories"):  # quorumlog 0.3 did not create it
             execute(connection, "DELETE FROM quorumlog_histories WHERE consumer = :consumer", values)
         used = {table for remaining in _versions(connection, projection) if remaining.is_live for table in remaining.tables}
@@ -132,6 +168,11 @@ def drop(engine: Engine, projection: str, number: int) -> None:
 def consumer_of(projection: str, number: int) -> str:
     """Return the consumer group of a version. Each has its own, so that old and new processes do not disturb each other."""
     return f"{projection}-v{number}"
+
+
+def _firsts_of(projection: str, number: int) -> str:
+    """Return the name under which the first offsets of a version are stored. A missing one counts as 0."""
+    return f"{consumer_of(projection, number)}:first"
 
 
 def table_name(table: str, number: int) -> str:

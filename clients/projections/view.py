@@ -21,6 +21,7 @@ from quorumlog.admin import AdminError, NotFound, TopicPartition, Unavailable
 from quorumlog.admin.records.history import Diverged, StoredPosition
 from quorumlog.admin.records.positions import START, Span
 from quorumlog.admin.records.reading import Batching, Polled, Reader
+from quorumlog.admin.records.tombstones import may_be_purged
 from quorumlog.clients.histories import Histories
 from quorumlog.clients.projections.entries import Change, Entries, MemoryEntries, ViewError, decoded, open_entries
 from quorumlog.clients.projections.topics import TopicEnds, TopicInfo, TopicInspector, now_ms, retry_until_closing
@@ -245,11 +246,13 @@ class View[Value_co](Mapping[str, Value_co]):
         with Reader(self._settings, SETTINGS, needed=NEEDED, batching=BATCHING, tolerates=is_transient) as reader:
             reader.assign(self._spans(entries, ends))
             refresh_at = time.monotonic() + self._refresh_s
+            deleted: dict[str, int] | None = {}  # while the view loads, partitions arrive in any order
             while not self._closing.is_set():
                 if (polled := reader.poll()).gaps:
                     return
-                self._apply(entries, polled)
-                if not (self._is_ready and entries is self._entries) and ends.are_reached(entries.positions):
+                self._apply(entries, polled, deleted)
+                if deleted is not None and ends.are_reached(entries.positions):
+                    deleted = None
                     self._show(entries, ends)
                 if time.monotonic() > refresh_at:
                     refresh_at = time.monotonic() + self._refresh_s
@@ -260,8 +263,13 @@ class View[Value_co](Mapping[str, Value_co]):
     def _spans(self, entries: Entries, ends: TopicEnds) -> dict[TopicPartition, Span]:
         return {TopicPartition(self._topic, number): position_in(entries, number).rest() for number in ends.offsets}
 
-    def _apply(self, entries: Entries, polled: Polled) -> None:
-        changes: list[Change] = [(decoded(key), record.value()) for record in polled.records if (key := record.key()) is not None]
+    def _apply(self, entries: Entries, polled: Polled, deleted: dict[str, int] | None) -> None:
+        changes: list[Change] = [
+            (decoded(key), record.value(), record.partition() or 0)
+            for record in polled.records
+            if (key := record.key()) is not None
+        ]
+        require_one_partition(entries, changes, {} if deleted is None else deleted)
         if polled.positions:
             positions = {
                 tp.partition: position_in(entries, tp.partition).advanced(position.offset, polled.lasts.get(tp))
@@ -322,14 +330,28 @@ def store(entries: Entries, changes: list[Change], positions: Mapping[int, Store
     entries.apply(changes, {number: position.offset for number, position in positions.items()})
 
 
-def is_outdated(entries: Entries, info: TopicInfo) -> bool:
-    """Return whether a view must be rebuilt: the topic was recreated, or compaction may have removed unread tombstones.
+def require_one_partition(entries: Entries, changes: list[Change], deleted: dict[str, int]) -> None:
+    """Raise ViewError if a key has records in two partitions, because they have no order.
 
-    A tombstone stays for `delete.retention.ms` after it was written, and reading takes time, too. After the clock was set
-    back, the entries can be of any age.
+    `deleted` has the partitions of earlier tombstones, and gets those of the changes.
     """
+    partitions = entries.partitions_of({key for key, _, _ in changes})
+    for key, value, partition in changes:
+        other = partitions.setdefault(key, deleted.get(key, partition))
+        if other != partition:
+            raise ViewError(
+                f"the key {key!r} is in the partitions {min(other, partition)} and {max(other, partition)}, so its latest value "
+                "is unknown. The topic has got more partitions, or its producers use different partitioners. Write the current "
+                "values to a new topic, with one partitioner"
+            )
+        if value is None:
+            deleted[key] = partition
+
+
+def is_outdated(entries: Entries, info: TopicInfo) -> bool:
+    """Return whether a view must be rebuilt: the topic was recreated, or compaction may have removed unread tombstones."""
     is_other = "" not in (entries.topic_id, info.topic_id) and entries.topic_id != info.topic_id
-    return is_other or abs(now_ms() - entries.complete_ms) > info.delete_retention_ms / 2
+    return is_other or may_be_purged(complete_ms=entries.complete_ms, retention_ms=info.delete_retention_ms, now_ms=now_ms())
 
 
 def is_transient(error: KafkaError) -> bool:

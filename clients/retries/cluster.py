@@ -4,6 +4,7 @@ One consumer is a member of the group and subscribes to the source topics. A sec
 that the group assigns belong those with the same number. So they always have the same owner, whatever the assignor does.
 """
 
+import math
 import time
 from collections import deque
 from collections.abc import Mapping, Sequence
@@ -15,18 +16,23 @@ from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
     IsolationLevel,
+    KafkaError,
     KafkaException,
     TopicPartition,
 )
 from confluent_kafka import Message as KafkaMessage
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
+from quorumlog.admin import AdminError
 from quorumlog.admin import TopicPartition as Partition
 from quorumlog.admin.records.clients import sentence
+from quorumlog.admin.records.continuity import RecordsDeleted, TopicWatch
 from quorumlog.admin.records.headers import UnreadableHeaders, headers_of
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.records.reading import Reader, partition_of
+from quorumlog.admin.records.resets import ResetDetector
 from quorumlog.admin.retry import persist
+from quorumlog.clients.histories import Histories
 from quorumlog.clients.retries.names import RetriesError, retry_topic
 from quorumlog.clients.retries.records import ConsumedRecord, Output, Spot, record_of
 from quorumlog.clients.retries.topics import SourceTopic, prepare
@@ -43,7 +49,12 @@ CONSUMER_ONLY = (  # a producer would warn of them
     *("auto.", "enable.auto.", "enable.partition.eof", "fetch.", "group.", "heartbeat.", "isolation.", "max.partition."),
     *("max.poll.", "partition.assignment.", "queued.", "session.", "check.crcs"),
 )
-FIXED = {"enable.auto.commit": False, "enable.auto.offset.store": False, "isolation.level": "read_committed"}
+FIXED = {
+    "enable.auto.commit": False,
+    "enable.auto.offset.store": False,
+    "enable.partition.eof": True,
+    "isolation.level": "read_committed",
+}
 
 
 class WorkerStopped(Exception):
@@ -56,20 +67,34 @@ class KafkaCluster:
     Call `start` once, and `close` at the end.
     """
 
-    def __init__(self, group: str, topics: Sequence[str], levels: int, config: Mapping[str, Any], stop: Event) -> None:
+    def __init__(
+        self,
+        group: str,
+        topics: Sequence[str],
+        levels: int,
+        config: Mapping[str, Any],
+        stop: Event,
+        *,
+        skip_deleted: bool = False,
+    ) -> None:
         """Create the missing retry and dead-letter topics, and the clients. Raises RetriesError and KafkaException."""
         self._group = group
         self._topics = topics
         self._levels = levels
         self._stop = stop
+        self._skip_deleted = skip_deleted
         common = {name: value for name, value in config.items() if not name.startswith(CONSUMER_ONLY)}
         connection = {name: value for name, value in common.items() if name != "transactional.id"}
         self._admin = AdminClient(connection)
         self._sources = self._prepared()
+        self._histories = Histories(connection)
+        self._watch = persist(lambda: TopicWatch(self._topic_ids, topics), START_TIMEOUT_S)
         membership = {name: value for name, value in config.items() if name != "transactional.id"}
         self._source = Consumer({"auto.offset.reset": "earliest", **membership, **FIXED, "group.id": group})
         self._reading = {**connection, **FIXED, "group.id": group, "auto.offset.reset": "earliest"}
         self._retries = Consumer(self._reading)
+        self._source_resets = ResetDetector(self._source, group, self._awaited_commits, self._on_deleted)
+        self._retry_resets = ResetDetector(self._retries, group, self._awaited_commits, self._on_deleted)
         name = config.get("group.instance.id") or uuid4().hex
         transactional = {"transactional.id": f"{group}.retries.{name}", **common}
         self._transactions = TransactionalProducer(transactional, self._committed)
@@ -94,11 +119,15 @@ class KafkaCluster:
         def chains(partitions: Sequence[TopicPartition]) -> list[ChainId]:
             return [(tp.topic, tp.partition) for tp in partitions]
 
+        def forgotten(partitions: Sequence[TopicPartition]) -> list[ChainId]:
+            self._source_resets.forget(partitions)
+            return chains(partitions)
+
         self._source.subscribe(
             list(self._topics),
             on_assign=lambda _consumer, partitions: worker.on_assigned(chains(partitions)),
-            on_revoke=lambda _consumer, partitions: worker.on_revoked(chains(partitions)),
-            on_lost=lambda _consumer, partitions: worker.on_lost(chains(partitions)),
+            on_revoke=lambda _consumer, partitions: worker.on_revoked(forgotten(partitions)),
+            on_lost=lambda _consumer, partitions: worker.on_lost(forgotten(partitions)),
         )
 
     def close(self) -> None:
@@ -106,6 +135,7 @@ class KafkaCluster:
         self._source.close()
         self._retries.close()
         self._transactions.close()
+        self._histories.close()
         del self._admin  # it has no `close`, and keeps its connections for as long as it exists
 
     def now(self) -> float:
@@ -120,10 +150,10 @@ class KafkaCluster:
         self._is_source_next = not self._is_source_next
         consumers = [self._source, self._retries] if self._is_source_next else [self._retries, self._source]
         for consumer in consumers:
-            message = self._message(consumer.poll(0))
+            message = self._next(consumer, 0)
             if message is not None:
                 return message
-        return self._message(self._source.poll(timeout_s)) if timeout_s else None
+        return self._next(self._source, timeout_s) if timeout_s else None
 
     def keep_membership(self) -> None:
         """Poll briefly with all source partitions paused, to remain in the group.
@@ -134,25 +164,48 @@ class KafkaCluster:
             raise WorkerStopped
         assigned = self._source.assignment()
         self._source.pause(assigned)
-        message = self._message(self._source.poll(MEMBERSHIP_POLL_S))
+        message = self._next(self._source, MEMBERSHIP_POLL_S)
         if message is not None:
             self._early.append(message)
         unpaused = [tp for tp in assigned if Spot(tp.topic, tp.partition, 0) not in self._paused]
         self._source.resume(unpaused)  # also those that were revoked meanwhile: see `release`
 
-    def _message(self, message: KafkaMessage | None) -> ConsumedRecord | None:
-        """Convert a polled Kafka message.
+    def _next(self, consumer: Consumer, timeout_s: float) -> ConsumedRecord | None:
+        """Poll a consumer for its next record. Return None if it has none, or after a transient error.
 
-        Return None for no message or a transient error, and raise RetriesError for a permanent one.
+        Raises RetriesError for a permanent error, and at a gap.
         """
-        if message is None:
-            return None
-        error = message.error()
-        if error is not None:
+        resets = self._source_resets if consumer is self._source else self._retry_resets
+        while (polled := consumer.poll(timeout_s)) is not None:
+            timeout_s = 0
+            try:
+                self._watch.on_records()
+                message = next(resets.checked([polled]), None)
+            except AdminError as gap:
+                raise RetriesError(str(gap)) from gap
+            if message is None:
+                continue
+            error = message.error()
+            if error is None:
+                return _read(message, self._spot(*partition_of(message)))
             if error.fatal() or error.code() in FINAL:
                 raise RetriesError(sentence(error))
-            return None  # librdkafka continues by itself
-        return _read(message, self._spot(message.topic() or "", message.partition() or 0))
+            if error.code() != KafkaError._PARTITION_EOF:
+                break  # librdkafka continues by itself
+        return None
+
+    def _on_deleted(self, deleted: RecordsDeleted) -> None:
+        if not self._skip_deleted:
+            raise RetriesError(f"{deleted}; Handler(skip_deleted=True) continues without them") from deleted
+        log.warning("%s", deleted)
+
+    def _topic_ids(self, topics: Sequence[str]) -> dict[str, str]:
+        return {topic: self._histories.topic_id(topic) for topic in topics}
+
+    def past_markers(self, spot: Spot, offset: int) -> int:
+        place = self._place(spot)
+        resets = self._retry_resets if spot.level else self._source_resets
+        return resets.past_markers(Partition(place.topic, place.partition), offset)
 
     def _spot(self, topic: str, partition: int) -> Spot:
         """Return the source partition and retry level to which a partition of any topic belongs."""
@@ -221,6 +274,7 @@ class KafkaCluster:
         released = [tp for tp in self._retries.assignment() if self._spot(tp.topic, tp.partition)[:2] in chains]
         if released:
             self._retries.incremental_unassign(released)
+            self._retry_resets.forget(released)
         self._early = deque(message for message in self._early if message.spot[:2] not in chains)
         self._handled = {spot: position for spot, position in self._handled.items() if spot[:2] not in chains}
 
@@ -253,6 +307,16 @@ class KafkaCluster:
             if tp.error is not None:
                 raise KafkaException(tp.error)
         return offsets
+
+    def _awaited_commits(self, partitions: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
+        """Fetch the group's committed offsets, also through an outage. Raises KafkaException and WorkerStopped."""
+
+        def attempt() -> Sequence[TopicPartition]:
+            if self._stop.is_set():
+                raise WorkerStopped
+            return self._committed(partitions)
+
+        return persist(attempt, math.inf, lambda error: isinstance(error, KafkaException) and error.args[0].code() not in FINAL)
 
     def _scan(self, starts: Mapping[Spot, int]) -> list[ConsumedRecord]:
         """Read the records that wait in the retry topics, and return them without values. Raises KafkaException and Unready."""

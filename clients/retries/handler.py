@@ -42,12 +42,14 @@ class Handler:
         give_up: type[Exception] | tuple[type[Exception], ...] = (),
         crashes_max: int = 3,
         waiting_max: int = 10_000,
+        skip_deleted: bool = False,
     ) -> None:
         """Configure the group and its retries.
 
         `give_up`: exceptions that are not worth another attempt.
         `crashes_max`: a record that ends the process goes to the dead-letter topic after this many attempts; 0 turns this off.
         `waiting_max`: records of one partition that wait for a retry. With more, the partition is paused.
+        `skip_deleted`: continue with a warning if the cluster has deleted records before they were read.
 
         Raises ValueError.
         """
@@ -59,6 +61,7 @@ class Handler:
             raise ValueError(f"crashes_max={crashes_max} must not be negative, and waiting_max={waiting_max} must be at least 1")
         kinds = give_up if isinstance(give_up, tuple) else (give_up,)
         self._policy = RetryPolicy(group, tuple(map(seconds, delays)), kinds, crashes_max, waiting_max)
+        self._skip_deleted = skip_deleted
         self._handles: dict[str, Function] = {}
         self._stop = Event()
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -82,13 +85,20 @@ class Handler:
     def run(self, config: Mapping[str, Any]) -> None:
         """Handle records until `stop`. `config` are librdkafka's settings: where the cluster is, and how to authenticate there.
 
-        Raises RetriesError and KafkaException if the cluster refuses something that retries need.
+        Raises RetriesError and KafkaException if the cluster refuses something that retries need, and RetriesError at a gap.
         """
         if not self._handles:
             raise RetriesError("no function is registered: use @handler.on(TOPIC)")
         if self._loop is None and any(map(inspect.iscoroutinefunction, self._handles.values())):
             raise RetriesError("a coroutine function needs an event loop: use `await handler.serve(config)`")
-        cluster = KafkaCluster(self._policy.group, sorted(self._handles), len(self._policy.delays_s), config, self._stop)
+        cluster = KafkaCluster(
+            self._policy.group,
+            sorted(self._handles),
+            len(self._policy.delays_s),
+            config,
+            self._stop,
+            skip_deleted=self._skip_deleted,
+        )
         worker = RetryWorker(cluster, self._policy, self._handle)
         try:
             cluster.start(worker)

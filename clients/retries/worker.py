@@ -89,6 +89,9 @@ class WorkerCluster(Protocol):
     def commit(self, outputs: Sequence[Output], positions: Mapping[Spot, GroupOffset]) -> RefusedOutput | None:
         """Produce the outputs and commit the offsets atomically. Return the refusal of an output, or None. Raises Unready."""
 
+    def past_markers(self, spot: Spot, offset: int) -> int:
+        """Return `offset`, or a later one if only markers and aborted records are known to follow it."""
+
     def pause(self, spot: Spot) -> None: ...
     def resume(self, spot: Spot) -> None: ...
     def now(self) -> float:
@@ -370,14 +373,15 @@ class RetryWorker:
         """Once an hour, add all known offsets to the pending transaction, so that they do not expire.
 
         Kafka, and a cluster with `offsets.retention.minutes`, expire the offsets of topics to which the group does not subscribe.
+        The offsets move past the markers of transactions, whose deletion would otherwise look like a gap.
         """
         now = self._cluster.now()
         if now < self._refreshed_at + REFRESH_S:
             return
         self._refreshed_at = now
         for spot, state in self._places.items():
-            if state.position is not None:
-                self._positions.setdefault(spot, state.position)
+            if state.position is not None and spot not in self._positions:
+                self._set(spot, state.position._replace(offset=self._cluster.past_markers(spot, state.position.offset)))
 
     def _commit(self) -> None:
         """Commit the pending transaction, retrying until it succeeds or its partitions are lost."""

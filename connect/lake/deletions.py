@@ -18,6 +18,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.errors import AdminError, if_permitted
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
+from quorumlog.admin.records.tombstones import may_be_purged, tombstone_retention_ms
 from quorumlog.admin.wording import counted
 from quorumlog.connect.stopping import Stop
 
@@ -72,8 +73,9 @@ class DeletionWatch:
                 return
             self._on_settings(settings)
             retention_ms = self.checked.retention_ms
-            # Half of the time is a margin for clocks that differ.
-            self.is_comparison_due = retention_ms is not None and abs(time.time() * 1000 - self.checked.at_ms) >= retention_ms / 2
+            self.is_comparison_due = retention_ms is not None and may_be_purged(
+                complete_ms=self.checked.at_ms, retention_ms=retention_ms, now_ms=round(time.time() * 1000)
+            )
         if not self.is_comparison_due:
             self.on_complete(state, ends)
 
@@ -84,8 +86,7 @@ class DeletionWatch:
         self._goal = ends
 
     def _on_settings(self, settings: Mapping[str, str]) -> None:
-        is_compacted = "compact" in settings.get("cleanup.policy", "")
-        self._retention_ms = int(settings.get("delete.retention.ms", 0)) if is_compacted else None
+        self._retention_ms = tombstone_retention_ms(settings)
         retentions_ms = [value for value in (self._retention_ms, self.checked.retention_ms) if value is not None]
         self.checked = self.checked._replace(retention_ms=min(retentions_ms, default=None))
 

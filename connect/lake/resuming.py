@@ -59,11 +59,6 @@ def _remedy(topic: str, offsets: Mapping[int, int | None]) -> str:
     )
 
 
-def deleted_text(topic: str, number: int, offset: int, start: int) -> str:
-    """Return the message for records that the cluster deleted before they were captured."""
-    return f"{topic}-{number}: the cluster has deleted offsets {offset} to {start - 1} before they were captured"
-
-
 def lost_text(topic: str, number: int, offset: int, end: int) -> str:
     """Return the message for a partition that has lost records that were already captured."""
     return (

@@ -12,8 +12,8 @@ from confluent_kafka import Message
 
 from quorumlog.admin import Admin, AdminError, NotFound, PartialFailure, TopicPartition, Unavailable
 from quorumlog.admin.metadata import Topic
-from quorumlog.admin.records import clients, continuity
-from quorumlog.admin.records.continuity import Gap, RecordsLost, same_topic
+from quorumlog.admin.records import clients
+from quorumlog.admin.records.continuity import Gap, RecordsDeleted, RecordsLost, explain, same_topic
 from quorumlog.admin.records.history import NO_EPOCH, StoredPosition
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.records.reading import GAPLESS, Batching, Polled, Reader
@@ -30,7 +30,7 @@ from .fingerprints import Fingerprint, fingerprint_of, lacks_history
 from .fitting import siblings
 from .kinds import Kind
 from .read_ahead import read_ahead
-from .resuming import check_records, deleted_text, lost_text, resume_positions, topic_of
+from .resuming import check_records, lost_text, resume_positions, topic_of
 from .state import REJECTED, DeletionCheck, Lake, Maintenance, SinkCheckpoint, SinkTable
 from .views import MIXED_FORMATS, mixes_formats, view_files
 
@@ -232,9 +232,10 @@ class Sink:
                 newer = table.read()
                 if newer is not None and newer.number > state.number:
                     raise CommitConflict
+                deleted = RecordsDeleted(TopicPartition(name, number), range(offset, start))
                 if not self._options.skip_deleted:
-                    raise LakeError(f"{deleted_text(name, number, offset, start)}; --skip-deleted continues without them")
-                self._notify(deleted_text(name, number, offset, start))
+                    raise LakeError(f"{deleted}; --skip-deleted continues without them")
+                self._notify(str(deleted))
                 state = replace(state, skipped=state.skipped + start - offset)
                 positions[number] = positions[number].advanced(start)
         if name not in self._ends or not self._options.until_current:
@@ -342,11 +343,10 @@ class Sink:
         name, number = gap.partition
         if gap.is_unknown:
             raise Unavailable(f"a node does not know {name}-{number}")
-        try:
-            continuity.offset_after(self._admin, gap)
-        except RecordsLost as lost:
+        (log,) = self._admin.topics.watermarks([gap.partition]).values()
+        if isinstance(explain(gap.partition, gap.offset, start=log.start, end=log.end), RecordsLost):
             resume_positions(self._admin, self._same_topic(work), work.positions)  # its error knows where the new records begin
-            raise LakeError(lost_text(name, number, gap.offset, lost.end)) from None
+            raise LakeError(lost_text(name, number, gap.offset, log.end))
 
     def _same_topic(self, work: _Work) -> Topic:
         """Return the topic's current metadata. Raises _TopicChanged if it was deleted or recreated."""

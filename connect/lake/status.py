@@ -2,9 +2,10 @@
 
 from dataclasses import dataclass
 
-from quorumlog.admin import Admin, AdminError
+from quorumlog.admin import Admin, AdminError, TopicPartition
+from quorumlog.admin.records.continuity import RecordsDeleted
 
-from .resuming import deleted_text, lost_text, resume_positions, topic_of
+from .resuming import lost_text, resume_positions, topic_of
 from .state import SinkCheckpoint
 
 
@@ -40,7 +41,7 @@ def status_of(admin: Admin, state: SinkCheckpoint) -> SinkStatus:
             offset = positions[number].offset
             lag += max(0, end - max(start, offset))
             if offset < start:
-                problem = problem or deleted_text(state.topic, number, offset, start)
+                problem = problem or str(RecordsDeleted(TopicPartition(state.topic, number), range(offset, start)))
             elif offset > end:
                 problem = problem or lost_text(state.topic, number, offset, end)
     except AdminError as error:

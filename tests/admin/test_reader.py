@@ -1,13 +1,13 @@
 """Tests of `Reader` with transaction markers, offset gaps, recreated topics and custom librdkafka settings."""
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, Producer
+from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, TopicPartition, Unavailable
-from quorumlog.admin.records import gapless
-from quorumlog.admin.records.continuity import Position, RecordsLost, TopicReplaced, offset_after
+from quorumlog.admin.records import continuity, gapless
+from quorumlog.admin.records.continuity import Position, RecordsDeleted, RecordsLost, TopicReplaced, TopicWatch
 from quorumlog.admin.records.positions import ENDLESS, Span
-from quorumlog.admin.records.reading import GAPLESS, Reader
+from quorumlog.admin.records.reading import Reader
 from quorumlog.testing import Cluster
 from tests.support.waiting import wait_until
 
@@ -61,21 +61,25 @@ def test_a_read_reaches_its_end_past_markers_but_not_past_an_open_transaction(cl
 def test_a_gap_is_explained_by_deleted_or_by_lost_records(cluster, admin):
     partition = fill(cluster, cluster.create_topic(), 10)
     admin.topics.delete_records({partition: 4})
-    with Reader(admin.servers, needed=GAPLESS) as reader:
-        batches = reader.batches({partition: Span(1, 10)}, skip=lambda gap: offset_after(admin, gap))
-        assert [one.offset() for batch in batches for one in batch] == [*range(4, 10)]
-        reader.assign({partition: Span(20, ENDLESS)})
-        gap = poll_until(reader, lambda polled: polled.gaps).gaps[partition]
-    with pytest.raises(RecordsLost, match="does not continue at offset 20; it has 4 to 10"):
-        offset_after(admin, gap)
+    with Reader(admin.servers) as reader:
+        with pytest.raises(RecordsDeleted, match="deleted offsets 1 to 3 before they were read"):
+            list(reader.read({partition: Span(1, 10)}))
+        with pytest.raises(RecordsLost, match="does not continue at offset 20; it has 4 to 10"):
+            list(reader.read({partition: Span(20, ENDLESS)}))
+    skipped = []
+    with Reader({"bootstrap.servers": cluster.bootstrap_servers, "stats_cb": print}) as reader:
+        assert [one.offset() for one in reader.follow({partition: Span(1, 10)}, 30, skipped.append)] == [*range(4, 10)]
+    assert [deleted.offsets for deleted in skipped] == [range(1, 4)]
 
 
-def test_a_program_with_its_own_configuration_gets_the_errors_of_librdkafka(cluster):
-    partition = fill(cluster, cluster.create_topic(), 1)
-    settings = {"bootstrap.servers": cluster.bootstrap_servers, "auto.offset.reset": "error", "stats_cb": print}
-    with Reader(settings) as reader, pytest.raises(KafkaException) as failure:
-        list(reader.read({partition: Span(5, 6)}))
-    assert failure.value.args[0].code() == KafkaError._AUTO_OFFSET_RESET
+def test_an_endless_pass_stops_if_its_topic_is_created_again(cluster, admin, monkeypatch):
+    monkeypatch.setattr(continuity, "TOPICS_EVERY_S", 0.0)
+    partition = fill(cluster, cluster.create_topic(), 3)
+    watch = TopicWatch.of(admin, [partition.topic])
+    cluster.delete_topic(partition.topic)
+    fill(cluster, cluster.create_topic(partition.topic), 5)
+    with Reader(admin.servers, watch=watch) as reader, pytest.raises(TopicReplaced):
+        next(reader.follow({partition: Span(3, ENDLESS)}))
 
 
 def test_a_copy_takes_no_records_of_a_topic_that_was_created_again(cluster, admin):

@@ -30,9 +30,9 @@ def test_a_replica_that_is_down_gives_status_1(run, words):
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
-    ("is_replaced", "status", "said"), [(False, 0, "offsets 0 to 1 of orders-0 were deleted"), (True, 1, "created again")]
+    ("is_replaced", "said"), [(False, "orders-0: the cluster deleted offsets 0 to 1"), (True, "created again")]
 )
-def test_a_read_to_the_end_names_what_has_vanished_meanwhile(run, monkeypatch, is_replaced, status, said):
+def test_a_read_to_the_end_names_what_has_vanished_meanwhile(run, monkeypatch, is_replaced, said):
     with Cluster(nodes=1) as cluster, Admin(cluster.bootstrap_servers) as admin:
         write(cluster, cluster.create_topic("orders"), "a", "b", "c")
 
@@ -46,4 +46,4 @@ def test_a_read_to_the_end_names_what_has_vanished_meanwhile(run, monkeypatch, i
 
         monkeypatch.setattr(Reader, "assign", assign)
         result = run("consume", "orders", "--until-end", "--bootstrap-server", cluster.bootstrap_servers)
-        assert (result.exit_code, said in result.output, "0:2" in result.output) == (status, True, True), result.output
+        assert (result.exit_code, said in result.output) == (1, True), result.output

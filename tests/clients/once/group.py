@@ -269,6 +269,8 @@ class Histories:
     Like a new leader, it lets a consumer read the last transaction markers again.
     """
 
+    purges = None
+
     def __init__(self, _settings: object) -> None: ...
 
     def topic_id(self, _topic: str) -> str:

@@ -102,15 +102,14 @@ def test_the_consumer_outlasts_a_crash_of_the_database(cluster, invoices):
 
 def test_only_reads_may_bypass_the_transaction(cluster, invoices, tmp_path):
     for group, database in {"own": lambda: sqlite3.connect(tmp_path / "offsets"), "other": connections["other"]}.items():
-        options = {"refuse_other_writes": True} if group == "own" else {}
         with pytest.raises(once.OnceError, match=r"pass django\.db\.connections\['default'\]"):
-            consume(cluster, group, database, lambda *_: invoices.create(order="1"), **options)
-        consume(cluster, group, database, lambda *_: invoices.count(), **options)
+            consume(cluster, group, database, lambda *_: invoices.create(order="1"))
+        consume(cluster, group, database, lambda *_: invoices.count())
     assert invoices.count() == 0
 
 
 @pytest.mark.extended
-def test_a_repeatable_write_outside_the_transaction_is_made_with_one_warning(cluster, invoices, tmp_path, caplog):
+def test_a_repeatable_write_outside_the_transaction_can_be_allowed(cluster, invoices, tmp_path):
     failures = [TimeoutError()]
 
     def replace_invoice(*_):
@@ -119,19 +118,17 @@ def test_a_repeatable_write_outside_the_transaction_is_made_with_one_warning(clu
         if failures:
             raise failures.pop()
 
-    consume(cluster, "warned", lambda: sqlite3.connect(tmp_path / "offsets"), replace_invoice)
-    assert (invoices.count(), caplog.text.count("outside the consumer's transaction")) == (1, 1)
+    consume(cluster, "repeated", lambda: sqlite3.connect(tmp_path / "offsets"), replace_invoice, refuse_other_writes=False)
+    assert invoices.count() == 1
     consume(cluster, "allowed", connections["other"], lambda *_: invoices.all().delete(), refuse_other_writes=False)
     assert invoices.count() == 0
 
 
 @pytest.mark.extended
-def test_the_consumer_for_asyncio_can_refuse_the_orm(cluster, invoices, tmp_path):
+def test_the_consumer_for_asyncio_refuses_the_orm(cluster, invoices, tmp_path):
     async def main():
         engine = create_async_engine(f"sqlite+aiosqlite:///{tmp_path}/offsets")
-        async with once.AsyncConsumer(
-            "async", ["orders"], engine, {"bootstrap_servers": cluster.bootstrap_servers}, refuse_other_writes=True
-        ) as consumer:
+        async with once.AsyncConsumer("async", ["orders"], engine, {"bootstrap_servers": cluster.bootstrap_servers}) as consumer:
             with pytest.raises(once.OnceError, match="outside the consumer's transaction"):
                 await asyncio.wait_for(consumer.run(lambda *_: invoices.acreate(order="1")), 60)
         await engine.dispose()

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumlog.clients.projections.entries import ENTRY_BYTES, Entries, MemoryEntries, ViewError, decoded, open_entries
+from quorumlog.clients.projections.entries import ENTRY_BYTES, Change, Entries, MemoryEntries, ViewError, decoded, open_entries
 from quorumlog.clients.projections.topics import TopicEnds, TopicInfo, now_ms
 from quorumlog.clients.projections.view import View, is_outdated
 
 KEYS = st.sampled_from([b"a", b"b", "é".encode(), b"\xff", b""]).map(decoded)
-BATCHES = st.lists(st.lists(st.tuples(KEYS, st.none() | st.binary(max_size=3)), max_size=5), max_size=5)
+BATCHES = st.lists(st.lists(st.tuples(KEYS, st.none() | st.binary(max_size=3), st.just(7)), max_size=5), max_size=5)
 
 
 def in_memory(_: Path) -> Entries:
@@ -28,17 +28,18 @@ def on_disk(path: Path) -> Entries:
 def test_entries_are_a_dictionary(create: Callable[[Path], Entries], tmp_path_factory: pytest.TempPathFactory) -> None:
     @settings(max_examples=15)
     @given(BATCHES)
-    def check(batches: list[list[tuple[str, bytes | None]]]) -> None:
+    def check(batches: list[list[Change]]) -> None:
         entries, expected = create(tmp_path_factory.mktemp("view") / "file"), dict[str, bytes]()
         for number, batch in enumerate(batches):
             entries.apply(batch, {0: number, number: 1})
-            for key, value in batch:
+            for key, value, _ in batch:
                 if value is None:
                     expected.pop(key, None)
                 else:
                     expected[key] = value
             assert {key: entries.get(key) for key in entries.keys()} == expected  # noqa: SIM118
             assert len(entries) == len(expected)
+            assert entries.partitions_of([*expected, "other"]) == dict.fromkeys(expected, 7)
         entries.close()
 
     check()
@@ -48,16 +49,16 @@ def test_entries_on_disk_survive_a_restart_and_an_unfinished_rebuild(tmp_path: P
     path = tmp_path / "file"
     entries = open_entries(path, "customers")
     entries.topic_id, entries.complete_ms = "T1", 17
-    entries.apply([("a", b"1")], {0: 5, 1: 7})
+    entries.apply([("a", b"1", 0)], {0: 5, 1: 7})
     successor = entries.successor()  # the process ends before it is complete
-    successor.apply([("b", b"2")], {0: 1})
+    successor.apply([("b", b"2", 0)], {0: 1})
     assert entries.keys() == ["a"]
     entries.close()
 
     entries = open_entries(path, "customers")
     assert (entries.keys(), entries.positions, entries.topic_id, entries.complete_ms) == (["a"], {0: 5, 1: 7}, "T1", 17)
     successor = entries.successor()
-    successor.apply([("c", b"3")], {0: 9})
+    successor.apply([("c", b"3", 0)], {0: 9})
     successor.publish()
     assert entries.get("a") == b"1", "a reader can still be using the former entries"
     successor.close()
@@ -75,10 +76,10 @@ def test_entries_on_disk_survive_a_restart_and_an_unfinished_rebuild(tmp_path: P
 def test_memory_is_bounded() -> None:
     entries = MemoryEntries(2 * (ENTRY_BYTES + 2))
     for number in range(10):
-        entries.apply([("a", b"%d" % number), ("b", b"1")], {})
-        entries.apply([("b", None)], {})
+        entries.apply([("a", b"%d" % number, 0), ("b", b"1", 0)], {})
+        entries.apply([("b", None, 0)], {})
     with pytest.raises(ViewError, match="raise memory_max_bytes"):
-        entries.apply([("b", b"1"), ("c", b"1")], {})
+        entries.apply([("b", b"1", 0), ("c", b"1", 0)], {})
 
 
 def test_old_entries_are_outdated() -> None:

@@ -26,7 +26,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> RetrySimulation:
         def close(self) -> None:
             pass
 
-    monkeypatch.setattr(handler, "KafkaCluster", lambda *_arguments: Connected(world))
+    monkeypatch.setattr(handler, "KafkaCluster", lambda *_arguments, **_options: Connected(world))
     return world
 
 

@@ -149,6 +149,9 @@ class Member:
         self._maybe_kill()  # the transaction is committed, and the member does not know it
         return None
 
+    def past_markers(self, spot: Spot, offset: int) -> int:
+        return offset
+
     def pause(self, spot: Spot) -> None:
         self._paused.add(spot)
 

@@ -14,7 +14,7 @@ from quorumlog.admin.records.continuity import same_topic
 from quorumlog.admin.records.decoding import LenientDecoder
 from quorumlog.admin.records.filters import Accepts
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Exactly, Goal, Span, goal, spans
-from quorumlog.admin.records.reading import Reader, low_memory_settings
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader, low_memory_settings
 from quorumlog.admin.records.searching import Part, Search, matcher
 from quorumlog.admin.schemas.decoder import KEY, VALUE
 from quorumlog.admin.wording import join_limited
@@ -39,7 +39,6 @@ Cursor = Annotated[
     ),
 ]
 Columns = Annotated[tuple[Name, ...], Field(max_length=12, description="Fields of JSON values, such as items.0.price")]
-NO_GAPS = {"auto.offset.reset": "error"}  # if retention overtakes the reader, the result is incomplete
 UNIX_TIME_UNITS = {10: 1, 13: 1000}  # in a second, by the number of digits
 OFFSET_MAX = 2**63 - 1
 
@@ -197,9 +196,9 @@ def decoder_of(viewer: Viewer, decode: bool = True, *, key: Choice = "auto", val
 
 
 @contextmanager
-def reader_of(viewer: Viewer, settings: Mapping[str, Any] | None = None) -> Iterator[Reader]:
+def reader_of(viewer: Viewer, settings: Mapping[str, Any] = SKIPS_DELETED) -> Iterator[Reader]:
     try:
-        own = {**low_memory_settings(viewer.servers), "client.id": "quorumlog-console", **(settings or {})}
+        own = {**low_memory_settings(viewer.servers), "client.id": "quorumlog-console", **settings}
         with Reader(viewer.servers, own) as reader:
             yield reader
     finally:
@@ -213,7 +212,7 @@ def gapless_reader_of(viewer: Viewer, topic: str) -> Iterator[Reader]:
     Raises AdminError at a gap, and at the end if the topic was created again meanwhile.
     """
     topic_id = viewer.admin.topics.describe(topic).id
-    with reader_of(viewer, NO_GAPS) as reader:
+    with reader_of(viewer, {}) as reader:
         yield reader
     same_topic(viewer.admin, topic, topic_id)
 
