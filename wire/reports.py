@@ -48,6 +48,8 @@ class Compaction:
     last_run_ms: int
     request_met: int
     problem: str = ""
+    cleaned_to: int | None = None  # below this offset, each key occurs only once; None from a node of 0.6
+    purged_to: int | None = None  # from this offset on, no tombstone was removed; None from a node of 0.6
 
 
 @dataclass(frozen=True, slots=True)

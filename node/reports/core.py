@@ -104,6 +104,8 @@ class CoreReports:
                 last_run_ms=replica.compaction.last_run_ms,
                 request_met=replica.compaction.request_met,
                 problem=self._compactor.problem_of(replica),
+                cleaned_to=replica.log.compaction.cleaned_to,
+                purged_to=replica.log.compaction.purged_to,
             )
             for replica in self._replicas.of_topic(question.resource, self._cluster.image)
         ]

@@ -197,8 +197,10 @@ def test_once_stops_if_a_tombstone_may_be_gone(engine, read):
         compact(cluster, topic)
         assert read(b"ann") == [b"bob", b"ann"]
         send(cluster, topic, "cy", "cy")
+        cluster.advance(3 * DAY_S)
         compact(cluster, topic)
-        assert read(b"cy") == [b"cy"], "an overwritten value is no gap"
+        cluster.heal()
+        assert read(b"cy") == [b"cy"], "an overwritten value is no gap, even after a long pause"
 
         write(cluster, topic, "bob", None)
         send(cluster, topic, "di", "ed", "ed")
