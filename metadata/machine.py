@@ -115,7 +115,7 @@ def _new_incarnation(before: Image, image: Image) -> str:
 def pseudonym_key_of(image: Image) -> bytes:
     """Return the secret key that hides names in metrics, deriving one if the image has none yet.
 
-    A new key comes from a broker's storage id, which is random, and which clients cannot read to test a guess.
+    A new key comes from a broker's storage id, which is random. Only a user who may describe the cluster can read it.
     """
     if image.pseudonym_key or not image.brokers:
         return image.pseudonym_key

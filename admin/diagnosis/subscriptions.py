@@ -1,10 +1,11 @@
 """Warns of push subscriptions that should deliver, but do not. The cluster stays healthy: a user's receiver is no part of it."""
 
 from collections import defaultdict
+from collections.abc import Iterator
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import partly
-from quorumlog.admin.subscriptions.stored import DENIED, DISABLED, RUNNING, StoredSubscription, visible_subscriptions
+from quorumlog.admin.subscriptions.stored import DENIED, DISABLED, RUNNING, StoredSubscription, read_all_subscriptions
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.subscription import lost_position
 
@@ -16,21 +17,24 @@ STOPPED = {
 }
 
 
-def subscription_warnings(admin: Admin, state: State) -> list[str]:
-    """Return warnings about push subscriptions that do not deliver, one for each cause. Raises AdminError."""
-    subscriptions = visible_subscriptions(admin)
-    running = [candidate.name for candidate in subscriptions if candidate.state == RUNNING]
-    groups = partly(lambda: admin.groups.find_each(running))[0] if running else {}
-    starts = partly(lambda: admin.shares.starts(running))[0] if running else {}
+def subscription_warnings(admin: Admin, state: State) -> Iterator[str]:
+    """Yield a warning for each cause why push subscriptions do not deliver. Then raise AdminError if one was not examined."""
+    subscriptions, errors = read_all_subscriptions(admin)
+    running = [candidate.name for candidate in subscriptions.values() if candidate.state == RUNNING]
+    groups, group_errors = partly(lambda: admin.groups.find_each(running)) if running else ({}, {})
+    starts, start_errors = partly(lambda: admin.shares.starts(running)) if running else ({}, {})
     unserved = {name for name, group in groups.items() if group is None or not group.members}
     names = defaultdict[str, list[str]](list)
-    for subscription in subscriptions:
+    for subscription in subscriptions.values():
         topic = state.topics.get(subscription.topic)
         if starts.get(subscription.name) == {} and topic is not None and str(topic.id) == subscription.topic_id:
             names[lost_position("NAME")].append(subscription.name)
         elif cause := _cause(subscription, has_gateway=subscription.name not in unserved):
             names[cause].append(subscription.name)
-    return [f"subscription{'s' * (len(affected) > 1)} {join_limited(affected)}: {cause}" for cause, affected in names.items()]
+    for cause, affected in names.items():
+        yield f"subscription{'s' * (len(affected) > 1)} {join_limited(affected)}: {cause}"
+    for error in (errors | group_errors | start_errors).values():
+        raise error
 
 
 def _cause(subscription: StoredSubscription, *, has_gateway: bool) -> str | None:

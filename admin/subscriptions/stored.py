@@ -107,13 +107,18 @@ def subscription_names(admin: Admin) -> list[str]:
 
 def visible_subscriptions(admin: Admin) -> list[StoredSubscription]:
     """Return the subscriptions that the user may describe, in the order of their names."""
-    names = if_permitted(lambda: subscription_names(admin))
-    if names is None:
-        names = list(admin.groups.all(of_type=SHARE))
-    subscriptions, errors = read_subscriptions(admin, names)
+    subscriptions, errors = read_all_subscriptions(admin)
     if failed := [error for error in errors.values() if not error.is_not_permitted]:
         raise failed[0]
     return list(subscriptions.values())
+
+
+def read_all_subscriptions(admin: Admin) -> tuple[dict[str, StoredSubscription], dict[str, AdminError]]:
+    """Read the subscriptions whose names the user may list. Return them, and the errors of those that cannot be read."""
+    names = if_permitted(lambda: subscription_names(admin))
+    if names is None:
+        names = list(admin.groups.all(of_type=SHARE))
+    return read_subscriptions(admin, names)
 
 
 def read_subscriptions(admin: Admin, names: Iterable[str]) -> tuple[dict[str, StoredSubscription], dict[str, AdminError]]:

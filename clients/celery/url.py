@@ -54,7 +54,7 @@ def parse_url(url: str) -> BrokerAddress:
     properties: dict[str, object] = {"bootstrap.servers": ",".join(addresses)}
     if match["user"]:
         properties |= {"sasl.username": unquote(match["user"]), "sasl.password": unquote(match["password"])}
-    properties |= parse_qsl(match["query"] or "")
+    properties |= parse_qsl(match["query"] or "", keep_blank_values=True)
     prefix = match["prefix"]
     return BrokerAddress(servers_of(properties), f"{prefix}." if prefix[-1:].isalnum() else prefix)
 

@@ -76,6 +76,13 @@ def zoned_time(text: str) -> str:
     return f"{utc:%H:%M:%S.%f}".rstrip("0").removesuffix(".") + "Z"
 
 
+def zoned_time_distortion(text: str) -> str | None:
+    """Return how `zoned_time` changes a time with a zone, or None if it keeps it."""
+    if not text.endswith("+00"):
+        return "loses its zone"
+    return "becomes 00:00" if text.startswith("24") else None
+
+
 def interval_distortion(text: str) -> str | None:
     """Return how `interval_us` changes an interval, or None if it keeps it."""
     if abs(interval_us(text)) >= INT64_MAX:

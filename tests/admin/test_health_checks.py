@@ -58,6 +58,15 @@ def test_a_missing_permission_is_named_and_is_not_healthy(operation, subject):
         assert (accepted.exit_code, json.loads(accepted.stdout)["healthy"]) == (0, False)
 
 
+def test_a_queue_that_the_user_may_not_examine_is_named():
+    with Cluster(nodes=1, settings=OPEN) as cluster:
+        assert run(cluster, "queues create images").exit_code == 0
+        assert run(cluster, "cluster health --wait 30").exit_code == 0
+        allow(cluster, "ANONYMOUS", "describe", "group:images")
+        result = run(cluster, "cluster health")
+        assert result.exit_code == 1 and "not checked: the workers of queues" in result.output
+
+
 def test_a_node_without_findings_is_named_and_its_disk_is_still_checked(monkeypatch):
     async def as_in_the_last_release(_findings, _question):
         return None

@@ -19,6 +19,7 @@ from quorumlog.connect.cdc.config import config_of
 from quorumlog.connect.cdc.errors import CaptureError, LostChangesError, SnapshotError
 from quorumlog.connect.cdc.mysql import snapshot as snapshot_module
 from quorumlog.connect.cdc.mysql.connection import MySqlConnection
+from quorumlog.connect.cdc.mysql.source import MySqlSource
 from quorumlog.connect.cdc.position import CapturePosition
 from quorumlog.connect.cdc.source import CaptureSource
 from quorumlog.connect.cdc.streaming import StreamRun
@@ -180,6 +181,21 @@ def test_a_capture_that_could_miss_changes_does_not_start(shop: Shop, statement,
         assert len(shop.capture(incomplete_tables=["captured.*"])) == 1
     finally:
         shop.run("SET GLOBAL sync_binlog = 1")
+
+
+def test_a_running_capture_stops_at_a_new_key_that_loses_changes(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.run(TABLE)
+    shop.capture()
+    start = MySqlSource.start
+
+    def start_and_alter(source, stored, store):
+        position = start(source, stored, store)
+        shop.run("ALTER TABLE a MODIFY id enum('', 'x')")
+        return position
+
+    monkeypatch.setattr(MySqlSource, "start", start_and_alter)
+    with pytest.raises(CaptureError, match="has the label ''"):
+        shop.capture()
 
 
 @pytest.mark.sampled(every=7)

@@ -192,6 +192,7 @@ def test_values_at_the_limits_of_their_types(url, sql, encoding):
         ("numeric(8,2)[]", "{1.5,NULL}", "{1.5,NaN}", "becomes null"),
         ("int[]", "{1,2}", "{{1},{2}}", "loses its dimensions"),
         ("text[]", '{"{a}"}', "[0:0]={a}", "loses its dimensions and bounds"),
+        ("timetz", "12:00+00", "12:00+02", "loses its zone"),
         ("varbit", "100", "001", "loses its leading zeros"),
         ("interval", "30 days 01:00:00", "1 mon", "counts a month"),
         ("timestamp", "infinity", "294276-12-30 00:00:00", "becomes the largest"),

@@ -67,6 +67,7 @@ class MySqlSource:
         self._catalog = MySqlCatalog(self._connection)
         self._describe = cache(self._catalog.describe)
         self._tables: dict[tuple[str, str], ListedTable] = {}
+        self._settings: dict[str, str] = {}  # of the server
         self._to_copy: list[tuple[str, str]] = []
         self._snapshot: MySqlSnapshot | None = None  # of the copy
         self._landmark_at = 0.0  # the earliest time of the next search for the landmark of a copy
@@ -87,21 +88,20 @@ class MySqlSource:
         return bool(self._connection.value("GET_LOCK(%s, 1)", self._lock) == "1")
 
     def tables(self) -> list[ListedTable]:
-        settings = dict(self._connection.run("SHOW GLOBAL VARIABLES"))
-        check_settings(settings, is_mariadb=self._connection.is_mariadb)
+        self._settings = dict(self._connection.run("SHOW GLOBAL VARIABLES"))
+        check_settings(self._settings, is_mariadb=self._connection.is_mariadb)
         self._tables = self._catalog.listed(self._patterns)
         self._described = DescribedColumns(self.log_end(), self._catalog.listed_columns)
         _, _, only, ignored = self._connection.log_status()
         check_filters({database for database, _ in self._tables}, only=only, ignored=ignored)
-        losses = list(server_losses(settings, has_filters=bool(only or ignored)))
-        for name, columns in self._catalog.listed_columns.items():
-            losses += table_losses(self._connection, name, columns, self._catalog.listed_keys[name], settings)
-        names = [table.full_name for table in self._tables.values()]
-        if refused := [loss for loss in with_allowances(losses, names, self._config) if loss.verdict == "refused"]:
-            raise CaptureError("\n".join(map(str, refused)))
         return list(self._tables.values())
 
     def start(self, stored: CapturePosition | None, store: Store) -> CapturePosition:
+        _, _, only, ignored = self._connection.log_status()
+        losses = list(server_losses(self._settings, has_filters=bool(only or ignored)))
+        for name, columns in self._catalog.listed_columns.items():
+            losses += table_losses(self._connection, name, columns, self._catalog.listed_keys[name], self._settings)
+        self._refuse(losses)
         if stored is None:
             gtids = self._connection.committed()
             position = CapturePosition(gtids.lsn, token=str(gtids))
@@ -121,6 +121,18 @@ class MySqlSource:
         if position != stored:
             store(position)
         return position
+
+    def _check_changed_table(self, name: tuple[str, str]) -> None:
+        """Raise CaptureError if a table has got a key with which its topic would lack changes."""
+        columns, key = self._catalog.describe(*name)
+        if columns:  # it still exists
+            self._refuse(list(table_losses(self._connection, name, columns, key, self._settings)))
+
+    def _refuse(self, losses: Sequence[TableFinding]) -> None:
+        """Raise CaptureError for the losses that `incomplete_tables` does not allow."""
+        names = [table.full_name for table in self._tables.values()]
+        if refused := [loss for loss in with_allowances(losses, names, self._config) if loss.verdict == "refused"]:
+            raise CaptureError("\n".join(map(str, refused)))
 
     def _history(self, position: CapturePosition) -> KeyHistory:
         """Return the history to store: the stored one for tables whose copy has begun, and the current keys of the others."""
@@ -208,7 +220,13 @@ class MySqlSource:
         self._discovery.streaming = streaming
         gtids = self._connection.gtids(streaming.position.token)
         binlog = Binlog(
-            streaming, gtids, self._catalog, described=self._described, recopy=self._config.recopy, notify=self._notify
+            streaming,
+            gtids,
+            self._catalog,
+            described=self._described,
+            recopy=self._config.recopy,
+            notify=self._notify,
+            on_altered=self._check_changed_table,
         )
         steps = refresh(streaming, self.log_end, lambda full_name: MySqlSnapshot(self._url, [self._name(full_name)]))
         return BinlogStream(Dump(self._url, gtids), binlog, streaming, steps)

@@ -93,12 +93,14 @@ class Binlog:
         described: DescribedColumns | None = None,
         recopy: bool = True,
         notify: Callable[[str], None] = lambda _text: None,
+        on_altered: Callable[[Name], None] = lambda _name: None,  # for each statement that changes a captured table
     ) -> None:
         self._streaming = streaming
         self._gtids = gtids
         self._catalog = catalog
         self._recopy = recopy
         self._notify = notify
+        self._on_altered = on_altered
         self._described = described or DescribedColumns()
         self._columns: dict[Name, Sequence[Definition]] = {}  # at the current address of the log; empty after DDL
         self._transaction = BinlogTransaction()
@@ -313,6 +315,7 @@ class Binlog:
         for written, effect in effects:
             for name in self._captured(written):
                 self._columns[name] = ()
+                self._on_altered(name)
                 if effect is StatementEffect.REDEFINED or not self._streaming.needs(".".join(name)):
                     continue
                 if effect is not StatementEffect.REVALUED or name not in by_table:

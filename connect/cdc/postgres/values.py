@@ -50,7 +50,7 @@ KINDS = {
         f'{{"{UNAVAILABLE}":"{UNAVAILABLE}"}}',
     ),
     "date": named("int32", "io.debezium.time.Date", times.days_of),
-    "timetz": named("string", "io.debezium.time.ZonedTime", times.zoned_time),
+    "timetz": replace(named("string", "io.debezium.time.ZonedTime", times.zoned_time), distortion=times.zoned_time_distortion),
     "interval": replace(
         named("int64", "io.debezium.time.MicroDuration", times.interval_us), distortion=times.interval_distortion
     ),

@@ -42,6 +42,8 @@ def test_transport_options_are_client_properties_also_in_a_clone():
     security = connection.transport.address.servers.security
     assert (security.user, security.password, security.uses_tls) == ("shop", "a&b", True)
     assert connection.info()["transport_options"] == {"socket_timeout": 3}
+    unchecked = Connection("quorumlog://a?security.protocol=SSL", transport_options={"ssl.endpoint.identification.algorithm": ""})
+    assert not unchecked.transport.address.servers.security.verifies_host
     assert Connection("quorumlog://shop:@a", password="p@ss").transport.address.servers.security.password == "p@ss"
 
 
