@@ -144,6 +144,7 @@ def lake() -> None:
 )
 @click.option("--raw", is_flag=True, help="Decode neither keys nor values: store a value's bytes in the column `value`.")
 @click.option("--skip-deleted", is_flag=True, help="Continue if the cluster has deleted records before the sink wrote them.")
+@click.option("--split-columns", is_flag=True, help="Write values that do not fit their column to a second one, and continue.")
 @click.option("--stop-at-mismatch", is_flag=True, help="Exit before the first record that would be rejected.")
 @click.option(
     "--merge/--no-merge",
@@ -176,6 +177,7 @@ def run(
     columns: tuple[tuple[str, str], ...],
     raw: bool,
     skip_deleted: bool,
+    split_columns: bool,
     stop_at_mismatch: bool,
     merge: bool | None,
     expire: bool | None,
@@ -187,8 +189,8 @@ def run(
 ) -> None:
     """Write the committed records of topics into DESTINATION, until SIGTERM or Ctrl-C.
 
-    Each run continues where the last one has stopped. Records that do not fit the table go to TOPIC__rejected, with the reason.
-    The exit status is then 3.
+    Each run continues where the last one has stopped. It stops if a field's values need another type than its column has.
+    Records that cannot be decoded, or do not fit a --column, go to TOPIC__rejected. The exit status is then 3.
 
     \b
     quorumlog lake run ./lake --topic orders --until-end
@@ -205,7 +207,14 @@ def run(
         raise click.UsageError("--commit-size must be at most 1GiB")
     maintenance = Maintenance(merge, expire, keep_snapshots)
     options = Options(
-        commit_size, commit_interval / 1000, declared(columns), until_current, skip_deleted, stop_at_mismatch, maintenance
+        commit_bytes=commit_size,
+        commit_s=commit_interval / 1000,
+        columns=declared(columns),
+        until_current=until_current,
+        skip_deleted=skip_deleted,
+        stop_at_mismatch=stop_at_mismatch,
+        maintenance=maintenance,
+        split_columns=split_columns,
     )
     update_metrics = serve_metrics(metrics, serve)
     decoder = FieldDecoder(lambda: registry_of(url, bootstrap_servers), is_raw=raw)

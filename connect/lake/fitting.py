@@ -1,7 +1,8 @@
 """How values find their columns: a table gains columns for new fields, and a sibling column for values of another type.
 
 The type of a committed column never changes, because Iceberg could not read the old files then. If `price` is a long, 2.55 goes
-to its sibling `price_decimal`. The last choice is `price_json`, which holds any value.
+to its sibling `price_decimal`. The last choice is `price_json`, which holds any value. The sink commits such a sibling only
+with `--split-columns`.
 
 Example: the table has the column `price` (long), and the record {"price": 2.55, "tax": 1} arrives.
 
@@ -144,6 +145,19 @@ def siblings(kind: Kind) -> set[tuple[str, str]]:
     """Return the path and the type suffix for each sibling column, such as ("price", "decimal")."""
     names = (path.rpartition(OWN) for path, _ in leaves(kind))
     return {(field.replace(OWN, "_"), suffix) for field, separator, suffix in names if separator and suffix in SIBLINGS}
+
+
+def new_splits(old: Kind, new: Kind) -> list[tuple[str, str]]:
+    """Return the new sibling columns whose values a query of their field's own column would miss.
+
+    An empty list or object of a field without a column is no such value.
+    """
+    columns = [path.replace(OWN, "_") for path, _ in leaves(new)]
+    return sorted(
+        (field, suffix)
+        for field, suffix in siblings(new) - siblings(old)
+        if any(column == field or column.startswith((f"{field}.", f"{field}[]")) for column in columns)
+    )
 
 
 class _Unfit(Exception):

@@ -79,7 +79,7 @@ def check(scene, name, rows, error):
     scene.topic, producer = scene.cluster.create_topic(partitions=2), scene.producer()
     for record in [*records, COMMIT]:
         if record is COMMIT:
-            assert (producer.flush(60), scene.capture()["rejected"]) == (0, 0)
+            assert (producer.flush(60), scene.capture("--split-columns")["rejected"]) == (0, 0)
         else:
             partition, key, value = record
             producer.produce(scene.topic, value and json.dumps(value), key and json.dumps(key), partition)

@@ -193,7 +193,7 @@ def test_all_engines_read_each_type_also_after_a_merge_with_files_of_spark(spark
     (data,) = avro(scene, *({name: one[part] for name, one in fields.items()} for part in range(2)))
     for number in range(20):
         scene.send(data, data, headers=[("a", None)])
-        scene.capture()
+        scene.capture("--split-columns")
         if number == 0:
             spark.use(scene.directory)
             spark.run(f"DELETE FROM {table_name(scene.topic)} WHERE _offset = 0")
@@ -255,7 +255,7 @@ def test_the_current_state_equals_postgres(spark, scene, tmp_path):
         }
         config.write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in settings.items()))
         subprocess.run([*cdc, "--until-end"], check=True, timeout=300)
-        scene.capture()
+        scene.capture("--split-columns")
         capture = (*COMMAND, *scene.words("run", "--commit-interval", "500ms"))
         with repeating(change), running(*cdc) as restart_cdc, running(*capture) as restart_capture:
             for statement in (
@@ -272,7 +272,7 @@ def test_the_current_state_equals_postgres(spark, scene, tmp_path):
         subprocess.run([*cdc, "--until-end"], check=True, timeout=300)
         selected = database.execute("SELECT * FROM orders ORDER BY id").fetchall()
     expected = [row | {"opens": row["opens"].isoformat("microseconds")} for row in selected]
-    scene.capture()
+    scene.capture("--split-columns")
     spark.use(scene.directory)
     spark.run(scene.view("spark"))
     assert len(expected) > 50 and scene.rejected() == []

@@ -168,8 +168,8 @@ def check(cluster, directory, language, seed):
             scene.send(head + value, key=head + value)
         scene.send(*(head + one for one in values[2:]))
         if chance.random() < 0.6:
-            scene.capture()
-    scene.capture()
+            scene.capture("--split-columns")
+    scene.capture("--split-columns")
     with Admin(cluster.bootstrap_servers) as admin, Reader(admin.servers) as reader:
         records = list(reader.read(spans(admin, admin.topics.describe(scene.topic).places())))
     assert scene.rejected() == []

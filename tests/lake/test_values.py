@@ -35,6 +35,25 @@ def test_plain_json_is_exact_and_gains_columns(scene):
     assert scene.rejected() == []
 
 
+def test_a_value_that_a_query_of_its_column_would_miss_stops_the_sink(parquet):
+    parquet.send({"price": 10, "tags": []}, {"price": 20})
+    parquet.capture()
+    parquet.send({"price": 9.99, "tags": ["a"]})
+    assert "new destination with '--column price=decimal(18)'" in parquet.refusal()
+    assert parquet.column("price") == [10, 20]
+    parquet.capture("--split-columns")
+    parquet.send({"price": 0.01})
+    parquet.capture()
+    assert sum(parquet.column("coalesce(price, price_decimal)")) == 40
+
+
+def test_a_new_field_of_two_types_can_still_be_declared(parquet):
+    parquet.send({"to": {"zip": 1}}, {"to": {"zip": "N1"}})
+    assert "Pass '--column to.zip=json'" in parquet.refusal()
+    parquet.capture("--column", "to.zip=json")
+    assert parquet.column('"to".zip') == ["1", '"N1"']
+
+
 def test_what_does_not_fit_is_rejected_with_its_bytes(scene):
     scene.send({"n": 1, "price": 0.5, "name": "a"})
     scene.capture()
@@ -149,9 +168,9 @@ def test_an_evolving_avro_schema_adds_columns(scene):
         *avro(scene, {"n": "int", "gone": "string", "m": {"type": "map", "values": "int"}}, {"n": 1, "gone": "a", "m": {}})
     )
     scene.send(*avro(scene, {"n": "long", "added": ["null", "float"]}, {"n": 2**40, "added": 0.5}))
-    scene.capture()
+    scene.capture("--split-columns")
     scene.send(*avro(scene, {"n": "double", "last": "boolean"}, {"n": 3.0, "last": True}, {"n": 3.5, "last": True}))
-    scene.capture()
+    scene.capture("--split-columns")
     rows = [tuple(row.values()) for row in scene.rows("coalesce(n, n_double), gone, added, last")]
     assert rows == [(1, "a", None, None), (2**40, None, 0.5, None), (3, None, None, True), (3.5, None, None, True)]
 
@@ -187,9 +206,9 @@ def test_a_json_schema_determines_the_column_types(scene):
         scene, json.dumps({"type": "object", "properties": properties, "$defs": {"price": {"type": "number"}}}), "JSON"
     )
     scene.send(head + b'{"price": 2, "day": "2026-02-28", "either": 1, "extra": "x"}')
-    scene.capture()
+    scene.capture("--split-columns")
     scene.send(head + b'{"price": 0.1, "either": "1"}', head + b'{"day": "2026-02-30"}')
-    scene.capture()
+    scene.capture("--split-columns")
     rows = [tuple(row.values()) for row in scene.rows('price, "day", either, never, extra')]
     assert rows[:2] == [(2, date(2026, 2, 28), "1", None, "x"), (Decimal("0.1"), None, '"1"', None, None)]
     assert scene.column("day_string") == [None, None, "2026-02-30"]
@@ -312,7 +331,7 @@ def test_keys_are_decoded(scene):
 def test_avro_times_that_python_lacks_stay_numbers(parquet):
     fields = {"born": logical("int", "date"), "leap": logical("int", "time-millis"), "one": ["string", "bytes"]}
     parquet.send(*avro(parquet, fields, {"born": 2**31 - 1, "leap": 86_400_000, "one": b"a"}))
-    parquet.capture()
+    parquet.capture("--split-columns")
     assert list(parquet.rows("born_long, leap_long, one")[0].values()) == [2**31 - 1, 86_400_000, '{"bytes":"a"}']
 
 
@@ -320,7 +339,7 @@ def test_a_union_that_grows_keeps_its_column(parquet):
     card, bank = ({"type": "record", "name": name, "fields": [{"name": name.lower(), "type": "int"}]} for name in "CB")
     parquet.send(*avro(parquet, {"pay": ["null", card]}, {"pay": {"c": 1}}))
     parquet.send(*avro(parquet, {"pay": ["null", card, bank]}, {"pay": {"c": 2}}, {"pay": {"b": 3}}))
-    parquet.capture()
+    parquet.capture("--split-columns")
     assert (parquet.column("pay.c"), parquet.column("pay_json")) == ([1, 2, None], [None, '{"C":{"c":2}}', '{"B":{"b":3}}'])
 
 
@@ -351,7 +370,7 @@ def test_a_kafka_connect_schema_determines_the_column_types(scene):
     }
     schema = {"type": "struct", "fields": [one[0] | {"field": name} for name, one in fields.items()]}
     scene.send({"schema": schema, "payload": {name: one[1] for name, one in fields.items()}})
-    scene.capture()
+    scene.capture("--split-columns")
     assert scene.column("payload") == [{name: one[2] for name, one in fields.items()} | {"never_long": 2**31 - 1}]
 
 
@@ -377,7 +396,7 @@ def test_a_declared_column_takes_numbers_as_text_also_in_later_runs(scene, key):
         assert scene.capture(*options)["rejected"] == 0
     assert scene.rows("total, n") == [{"total": Decimal("12.50"), "n": 11}] * 4
     scene.send({"total": "12.505", "other": "2"}, key=key)
-    scene.capture()
+    scene.capture("--split-columns")
     assert scene.rows("total_string, other_string")[-1] == {"total_string": "12.505", "other_string": "2"}
 
 

@@ -31,12 +31,12 @@ def test_change_events_are_applied(parquet):
     send("t")
     for number in (3, 4, 5):
         send("r", number, part=1, note="large")
-    parquet.capture()
+    parquet.capture("--split-columns")
     send("d", 4)
     send("u", 3, part=2, note=UNAVAILABLE)
     send("u", 3, " ", part=2.5, note=UNAVAILABLE)
     send("u", 5, part=3, note=None)
-    parquet.capture()
+    parquet.capture("--split-columns")
     assert parquet.current() == [{"id": 3, "part": 2.5, "note": "large"}, {"id": 5, "part": 3, "note": None}]
 
 
