@@ -250,22 +250,12 @@ class Transport:
         """Return the node that gets the requests which any node can answer. Another one is chosen when it fails."""
         contact = self._contact
         if contact is None:
-            contact = self._contact = make_contact(self._known_addresses(), self._examine)
+            contact = self._contact = make_contact(self.servers.known_addresses(), self._examine)
         return contact
-
-    def known_servers(self) -> Servers:
-        """Return the servers for a new client: the given addresses, and the nodes that responses have named.
-
-        The given addresses may be down by now.
-        """
-        return self.servers.at(dict.fromkeys(self._known_addresses()))
 
     def known_nodes(self) -> Collection[int]:
         """Return the ids of the nodes whose addresses are known. A failed node is forgotten until a response names it again."""
         return self._addresses.keys()
-
-    def _known_addresses(self) -> list[str]:
-        return [*(address.strip() for address in self.servers.addresses.split(",")), *list(self._addresses.values())]
 
     def renew_contact(self) -> Contact:
         """Choose the contact node again and return it, because a node may have lost or found the quorum since."""
@@ -278,7 +268,7 @@ class Transport:
         This is for a caller that gets only errors from the current one. A user who may not describe the quorum sees no other sign
         of a lost quorum.
         """
-        addresses = list(dict.fromkeys(self._known_addresses()))
+        addresses = self.servers.known_addresses()
         present = self.contact().address
         after = addresses.index(present) + 1 if present in addresses else 0
         self._contact = make_contact(addresses[after:] + addresses[:after], self._examine)
@@ -286,6 +276,7 @@ class Transport:
     def learn_addresses(self, addresses: Mapping[int, str]) -> None:
         """Keep the addresses of brokers, by id."""
         self._addresses.update(addresses)
+        self.servers.nodes.update(addresses)
 
     def pin_addresses(self, addresses: Mapping[int, str]) -> None:
         """Reach these brokers at these addresses, by id, whichever they advertise."""

@@ -70,6 +70,11 @@ class Histories:
         if self._admin is not None:
             self._admin.close()
 
+    def learn_nodes(self, consumer: confluent_kafka.Consumer) -> None:
+        """Take over the nodes that a consumer knows, until the first connection: the given ones may be down by then."""
+        if not self._is_decided:
+            self._settings = clients.with_known_nodes(self._settings, consumer)
+
     def topic_id(self, topic: str) -> str:
         """Request the current id of a topic, in hexadecimal. Raises AdminError."""
         admin = self._usable_admin(topic)

@@ -11,7 +11,7 @@ def find_registry(admin: Admin, program: str) -> Registry:
     Raises Unsupported if there is none. `program` is the name to use in that message.
     """
     servers = admin.servers
-    if not servers.registry:  # any node in service will do, also if those that the program was started with are down
+    if not servers.registry:  # only the nodes in service, so that no request waits for a dead one
         servers = servers.at(broker.address for broker in admin.metadata(()).brokers.values())
     try:
         return registry_of(None, servers)

@@ -33,8 +33,8 @@ class LoggedInClient:
 
     @property
     def servers(self) -> Servers:
-        """The connection settings for a new client, with the nodes known now: the configured ones may be down."""
-        return self.admin.transport.known_servers()
+        """The connection settings for a new client of this user."""
+        return self.admin.servers
 
     def is_verified(self, max_age_s: float) -> bool:
         """Return whether the credentials were verified within `max_age_s`, or need no check. An event loop may call it."""

@@ -3,13 +3,18 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.connection import join_address
 from quorumlog.admin.errors import AdminError, InvalidInput, Refused, Unavailable
+from quorumlog.admin.settings.properties import as_text
 from quorumlog.admin.settings.servers import Servers, librdkafka_settings
+
+if TYPE_CHECKING:
+    from confluent_kafka.admin import AdminClient
 
 Target = Servers | Mapping[str, Any]
 """A cluster as the commands know it, or a program's own configuration of librdkafka, which `Servers` may be unable to express."""
@@ -19,6 +24,8 @@ WITHOUT_GROUP = {"group.id": "quorumlog-cli", "enable.auto.commit": False, "enab
 BATCH_BYTES, BATCH_OVERHEAD = 1_000_000, 1_000
 CAUTIOUS_BATCH_BYTES = 16_384  # the default of the Java client
 CAUSE_S = 1.0
+NODES_TIMEOUT_S = 5.0
+BOOTSTRAP = ("bootstrap.servers", "metadata.broker.list")  # two names of one setting
 UNREACHABLE = {
     *(KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN, KafkaError._RESOLVE),
     *(KafkaError._TIMED_OUT, KafkaError._MSG_TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._WAIT_COORD),
@@ -28,7 +35,21 @@ UNREACHABLE = {
 
 def settings_for(servers: Servers, client_id: str) -> dict[str, Any]:
     """Return the librdkafka settings for the cluster's addresses and for authentication."""
-    return {"bootstrap.servers": servers.addresses, "client.id": client_id, **librdkafka_settings(servers.security)}
+    addresses = ",".join(servers.known_addresses())
+    return {"bootstrap.servers": addresses, "client.id": client_id, **librdkafka_settings(servers.security)}
+
+
+def with_known_nodes(settings: Mapping[str, Any], client: AdminClient | Consumer) -> dict[str, Any]:
+    """Return a program's librdkafka settings for later clients, with the addresses of all nodes that a connected client knows.
+
+    The given nodes may be down by then. If the cluster does not respond now, the addresses stay as they are.
+    """
+    name = next((name for name in BOOTSTRAP if name in settings), BOOTSTRAP[0])
+    addresses = as_text(settings.get(name, "")).split(",")
+    with contextlib.suppress(KafkaException):
+        nodes = client.list_topics(timeout=NODES_TIMEOUT_S).brokers.values()
+        addresses += [join_address(node.host, node.port) for node in nodes if node.host]
+    return {**settings, name: ",".join(dict.fromkeys(addresses))}
 
 
 def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Producer:

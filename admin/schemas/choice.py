@@ -96,15 +96,15 @@ def _named_registry(servers: Servers, notify: Callable[[str], None]) -> Registry
 
 
 def _advertisements(servers: Servers) -> Iterator[Advertisement]:
-    """Ask one bootstrap node after the other for its registry, and yield the answers of the cluster that responds first.
+    """Ask one known node after the other for its registry, and yield the answers of the cluster that responds first.
 
     Raises AdminError if there is no answer.
     """
     incarnation = ""
     problems = []
-    for address in servers.addresses.split(","):
+    for address in servers.known_addresses():
         try:
-            advertisement = _ask_node(address.strip(), servers)
+            advertisement = _ask_node(address, servers)
         except NotNamed:
             raise
         except (NodeUnavailable, Unreachable) as error:

@@ -128,20 +128,29 @@ OPEN = Security()
 
 @dataclass(frozen=True, slots=True)
 class Servers:
-    """The addresses of some nodes of a cluster, with the settings to connect to them. `str` shows only the addresses."""
+    """The addresses of some nodes of a cluster, with the settings to connect to them. `str` shows only the addresses.
+
+    Each `Admin` adds the nodes that it learns of to `nodes`, which copies with other settings share. So a client that is created
+    after the first contact does not depend on the given addresses.
+    """
 
     addresses: str  # HOST:PORT, separated by commas
     security: Security = OPEN
     registry: str = ""  # URLs of the schema registry, separated by commas; empty: that of the nodes
     registry_login: str = field(default="", repr=False)  # USER:PASSWORD for these
     tuning: tuple[tuple[str, str], ...] = field(default=(), repr=False)  # further settings of librdkafka
+    nodes: dict[int, str] = field(default_factory=dict, repr=False, compare=False)  # the last advertised address, by node id
 
     def __str__(self) -> str:
         return self.addresses
 
+    def known_addresses(self) -> list[str]:
+        """Return the addresses that a new client can try: the given ones, and then those of the other known nodes."""
+        return list(dict.fromkeys([*map(str.strip, self.addresses.split(",")), *self.nodes.copy().values()]))
+
     def at(self, addresses: Iterable[str]) -> Servers:
-        """Return a copy with other addresses of the same cluster, and the same settings."""
-        return replace(self, addresses=",".join(addresses))
+        """Return a copy with the same settings that knows only these addresses."""
+        return replace(self, addresses=",".join(addresses), nodes={})
 
 
 def relevant(given: Mapping[str, str]) -> dict[str, str]:

@@ -22,6 +22,7 @@ from typing import Any, Self
 from aiokafka import AIOKafkaConsumer, ConsumerRebalanceListener, ConsumerRecord, TopicPartition
 from aiokafka.errors import KafkaError, OffsetOutOfRangeError
 
+from quorumlog.admin.errors import AdminError
 from quorumlog.admin.records.history import StoredPosition
 from quorumlog.admin.records.tombstones import PurgeInspector, holes_in
 from quorumlog.clients.histories import admin_without_retries, outcomes_of
@@ -111,6 +112,9 @@ class AsyncConsumer(BaseConsumer, ConsumerRebalanceListener):  # type: ignore[mi
         self._consumer.subscribe(list(self._topics), listener=self)
         try:
             await self._consumer.start()
+            if self._admin is not None:  # it learns all nodes, because the given ones may be down at the first assignment
+                with contextlib.suppress(AdminError):
+                    await asyncio.to_thread(self._admin.metadata, ())
         except BaseException:
             await self._consumer.stop()
             raise

@@ -323,6 +323,7 @@ class Consumer(BaseConsumer):
         """Claim partitions in the database, and let the cluster confirm their positions."""
         stored = {}
         errors = Errors()
+        self._histories.learn_nodes(self._consumer)
         for partition in partitions:
             with collect_error(errors, partition):
                 stored[partition] = self._claim(partition)

@@ -12,6 +12,7 @@ from confluent_kafka import IsolationLevel, KafkaException, TopicCollection, Top
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec
 
 from quorumlog.admin import Unavailable
+from quorumlog.admin.records.clients import with_known_nodes
 from quorumlog.admin.retry import persist
 
 TIMEOUT_S = 10.0
@@ -47,6 +48,10 @@ class TopicInspector:
     def __init__(self, topic: str, settings: Mapping[str, Any]) -> None:
         self.topic = topic
         self._client = AdminClient(dict(settings))
+
+    def with_known_nodes(self, settings: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the settings for further clients, with the addresses of all nodes."""
+        return with_known_nodes(settings, self._client)
 
     def ends(self) -> TopicEnds:
         at_ms = now_ms()

@@ -243,6 +243,7 @@ class View[Value_co](Mapping[str, Value_co]):
     def _follow(self, entries: Entries) -> None:
         """Apply records until the view is closed, or must be built anew."""
         ends = retry_until_closing(self._topics.ends, self._closing)
+        self._settings = self._topics.with_known_nodes(self._settings)
         with Reader(self._settings, SETTINGS, needed=NEEDED, batching=BATCHING, tolerates=is_transient) as reader:
             reader.assign(self._spans(entries, ends))
             refresh_at = time.monotonic() + self._refresh_s

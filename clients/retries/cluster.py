@@ -25,7 +25,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from quorumlog.admin import AdminError
 from quorumlog.admin import TopicPartition as Partition
-from quorumlog.admin.records.clients import sentence
+from quorumlog.admin.records.clients import sentence, with_known_nodes
 from quorumlog.admin.records.continuity import RecordsDeleted, TopicWatch
 from quorumlog.admin.records.headers import UnreadableHeaders, headers_of
 from quorumlog.admin.records.positions import Span
@@ -83,13 +83,14 @@ class KafkaCluster:
         self._levels = levels
         self._stop = stop
         self._skip_deleted = skip_deleted
-        common = {name: value for name, value in config.items() if not name.startswith(CONSUMER_ONLY)}
-        connection = {name: value for name, value in common.items() if name != "transactional.id"}
-        self._admin = AdminClient(connection)
+        self._admin = AdminClient(_without(config, *CONSUMER_ONLY, "transactional.id"))
         self._sources = self._prepared()
+        config = with_known_nodes(config, self._admin)
+        common = _without(config, *CONSUMER_ONLY)
+        connection = _without(common, "transactional.id")
         self._histories = Histories(connection)
         self._watch = persist(lambda: TopicWatch(self._topic_ids, topics), START_TIMEOUT_S)
-        membership = {name: value for name, value in config.items() if name != "transactional.id"}
+        membership = _without(config, "transactional.id")
         self._source = Consumer({"auto.offset.reset": "earliest", **membership, **FIXED, "group.id": group})
         self._reading = {**connection, **FIXED, "group.id": group, "auto.offset.reset": "earliest"}
         self._retries = Consumer(self._reading)
@@ -350,3 +351,8 @@ def _read(message: KafkaMessage, spot: Spot) -> ConsumedRecord:
         headers = ()
         flaw = "the name of a header is not UTF-8, so the record has lost its headers"
     return ConsumedRecord(spot, message.offset() or 0, message.key(), message.value(), headers, message.timestamp()[1], flaw)
+
+
+def _without(settings: Mapping[str, Any], *prefixes: str) -> dict[str, Any]:
+    """Return the settings whose names begin with none of the prefixes."""
+    return {name: value for name, value in settings.items() if not name.startswith(prefixes)}

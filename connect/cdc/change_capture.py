@@ -172,7 +172,10 @@ class Capture:
         attempt = CaptureAttempt(self, source, publisher, self._config, self._stop)
         try:
             with closing(publisher):
-                return attempt.run(tables, until_current=until_current)
+                try:
+                    return attempt.run(tables, until_current=until_current)
+                finally:
+                    self._settings = publisher.settings  # the next attempt must not depend on the given nodes
         except LostChangesError as error:
             if attempt.has_started or isinstance(error, DatabaseWentBack):  # `status` repeats only the checks of the start
                 self._store_loss(error)

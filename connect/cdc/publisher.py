@@ -75,7 +75,7 @@ class EventPublisher:
         With `allows_long_transactions`, a transaction can take 15 minutes, not one.
         `topics` are checked at once, so that a wrong setting is found before the database keeps anything for the capture.
         """
-        self._settings = dict(settings)
+        self.settings = dict(settings)  # after `start`, with the addresses of all nodes
         self._config = config
         self._is_stopping = is_stopping
         self.position_topic = position_topic(config.name)
@@ -83,7 +83,7 @@ class EventPublisher:
         self._written: set[str] = set()  # the topics of the current transaction
         self._is_forgotten = False  # `start` has found the empty position that `forget` writes
         self._is_open = False  # a transaction has begun
-        self._topics = CaptureTopics(self._settings, config, topics, is_stopping)
+        self._topics = CaptureTopics(self.settings, config, topics, is_stopping)
         self._batch_bytes = min([batch_bytes, *self._topics.examine()])
         overrides = {
             "transactional.id": self.position_topic,
@@ -91,14 +91,15 @@ class EventPublisher:
             "batch.size": self._batch_bytes,
             "on_delivery": self._on_delivery,
         }
-        self._producer = Producer({**SETTINGS, **overrides, **self._settings}, logger=SILENT)
+        self._producer = Producer({**SETTINGS, **overrides, **self.settings}, logger=SILENT)
 
     def start(self) -> CapturePosition | None:
         """Fence earlier processes of this capture, and return the last committed position, or None if there is none."""
         self._topics.ensure(self.position_topic, 1, {"cleanup.policy": "compact"})
         self._wait(self._producer.init_transactions)
+        self.settings = self._topics.client_settings()
         # A node that does not know the topic yet must not be taken for a capture that has never run.
-        record = _last_record(self._settings, self._config.name, must_exist=True)
+        record = _last_record(self.settings, self._config.name, must_exist=True)
         self._is_forgotten = record == b""
         position = _position_of(record, self._config.name)
         self._topics.expect_ids(position.topic_ids if position else {})

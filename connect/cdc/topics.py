@@ -13,7 +13,7 @@ from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCol
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, OffsetSpec
 
 from quorumlog.admin import TopicPartition, Unavailable
-from quorumlog.admin.records.clients import create_without_age_limit, sentence
+from quorumlog.admin.records.clients import create_without_age_limit, sentence, with_known_nodes
 from quorumlog.admin.records.continuity import UNKNOWN
 from quorumlog.admin.records.last import last_of_each
 from quorumlog.admin.records.positions import Span
@@ -44,6 +44,10 @@ class CaptureTopics:
         self.uncompacted: set[str] = set()  # of the topics that exist: only these accept an event without a key
         self._ids: dict[str, str] = {}  # of the topics that have events
         self._admin = AdminClient(self._settings, logger=SILENT)
+
+    def client_settings(self) -> dict[str, Any]:
+        """Return librdkafka's settings for further clients, with the addresses of all nodes."""
+        return with_known_nodes(self._settings, self._admin)
 
     def examine(self) -> list[int]:
         """Return the batch sizes that the tables' topics accept, where known. Also validate the creation of missing topics."""

@@ -11,7 +11,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from quorumlog.admin.records.ages import age_limit_ms, is_too_old, why_too_old
-from quorumlog.admin.records.clients import create_without_age_limit, sentence
+from quorumlog.admin.records.clients import create_without_age_limit, sentence, with_known_nodes
 from quorumlog.connect.librdkafka import SILENT
 from quorumlog.connect.outbox.relay import Published, Row
 
@@ -140,6 +140,7 @@ class OutboxPublisher:
                 with suppress(KafkaException):  # the first record then creates the topic, or is refused with the cause
                     _create_if_automatic(client, topic)
             configs = {}  # the client may not see them, or the topic is new
+        self._settings = with_known_nodes(self._settings, client)
         if not self._allow_duplicates and _integer_setting(configs, WINDOW_SETTING) <= 0:
             return (
                 f"it has no deduplication window, so a crash could publish events twice; "

@@ -99,7 +99,7 @@ def test_a_problem_is_over_when_the_stream_gets_past_it(monkeypatch):
     monkeypatch.setattr(
         change_capture,
         "EventPublisher",
-        lambda *_, **__: SimpleNamespace(start=MemoryPublisher().start, commit=id, close=list, check_topics=list),
+        lambda *_, **__: SimpleNamespace(start=MemoryPublisher().start, commit=id, close=list, check_topics=list, settings={}),
     )
     pauses = []
     stop = SimpleNamespace(is_set=threading.Event().is_set, wait=pauses.append)

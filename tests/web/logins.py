@@ -33,6 +33,7 @@ class FakeLogins:
         self.users_of_tokens: dict[str, str] = {}
         self.running = {NOWHERE}  # the addresses of the nodes that respond
         self.count = 0
+        WITH_LOGINS.nodes.clear()
         self.meanwhile: Callable[[], None] = lambda: None  # runs during each login
         real_contact = Transport.contact
 
@@ -50,7 +51,7 @@ class FakeLogins:
     def _user_of(self, servers: Servers) -> str:
         self.count += 1
         self.meanwhile()
-        if self.running.isdisjoint(servers.addresses.split(",")):
+        if self.running.isdisjoint(servers.known_addresses()):
             raise Unavailable("no node responds")
         security = servers.security
         if security.mechanism == "OAUTHBEARER":

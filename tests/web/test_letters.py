@@ -3,9 +3,11 @@
 import pytest
 from confluent_kafka import AcknowledgeType
 
+from quorumlog.admin import Admin, TopicPartition
+from quorumlog.testing import Cluster
 from tests.cli.queueing import finish, send, worker
 from tests.support.waiting import wait_until
-from tests.web.producing import BIG, letter, produce
+from tests.web.producing import BIG, filled, letter, produce
 
 
 def read(api, topic, **more):
@@ -86,3 +88,16 @@ def test_dead_letter_actions_are_refused_on_an_ordinary_topic(api, cluster):
     for action in ("preview", "replay", "discard"):
         assert "not look like a dead-letter topic" in api.post(f"letters/{action}", {"topic": topic})[-1]["error"]["message"]
     assert len(cluster.records(topic)) == 1
+
+
+@pytest.mark.slow
+def test_dead_letters_and_lags_are_read_after_the_given_node_has_died(serve):
+    with Cluster(nodes=3) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        topic = filled(cluster, [letter("orders", "KeyError")])
+        admin.groups.commit("billing", {TopicPartition(topic, 0): 0})
+        api = serve(cluster.bootstrap_servers.split(",")[0])
+        api.get("topics")
+        cluster.kill(1)
+        wait_until(lambda: cluster.leader(topic) not in (None, 1))
+        assert api.post("letters/read", {"topic": topic})[-1]["count"] == "1"
+        assert wait_until(lambda: api.get("group/explanation", name="billing")["waiting_s"]) > 0

@@ -128,7 +128,8 @@ def test_a_full_console_refuses_a_login_until_a_session_has_expired(console, log
     console.log_in("eve", PASSWORD)
 
 
-def test_only_a_few_logins_reach_the_cluster_at_once(console, logins):
+def test_only_a_few_logins_reach_the_cluster_at_once(console, logins, monkeypatch):
+    monkeypatch.setattr("quorumlog.web.console.viewers.OTHER_SCRAM", {})  # one attempt for each login
     logins.meanwhile = lambda: console.log_in("eve", "wrong")
     with refused(429):
         console.log_in("eve", "wrong")

@@ -6,10 +6,13 @@ from itertools import islice
 import pytest
 
 from quorumlog.admin import Admin, Security, Servers
+from quorumlog.admin.acls import Operation, ResourceType
+from quorumlog.admin.grants import acls_for
 from quorumlog.web.console import viewers
 from tests.cluster.listeners import cluster_with
 from tests.support.waiting import wait_until
 from tests.web.conftest import PASSWORD, Api
+from tests.web.producing import filled
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -39,6 +42,14 @@ def test_a_wrong_password_is_refused_and_a_cookie_ends_with_its_session(serve, s
     api.get("cluster", expect=401)
 
 
+def test_a_user_with_only_the_other_scram_mechanism_logs_in_and_reads(serve, secured):
+    topic = filled(secured, [{"value": "x"}])
+    with Admin(secured.bootstrap_servers) as admin:
+        admin.users.create("cleo", PASSWORD, mechanisms=["SCRAM-SHA-256"])
+        admin.acls.create(acls_for(["User:cleo"], [(Operation.READ, (ResourceType.TOPIC, topic))]))
+    assert len(serve(secured.servers).log_in("cleo").post("records/page", {"topic": topic})["records"]) == 1
+
+
 def test_a_session_ends_when_its_user_is_deleted(serve, secured, monkeypatch):
     monkeypatch.setattr(viewers, "VERIFIED_S", 0)
     with Admin(secured.bootstrap_servers) as admin:
@@ -50,7 +61,7 @@ def test_a_session_ends_when_its_user_is_deleted(serve, secured, monkeypatch):
 
 
 @pytest.mark.extended
-def test_a_session_ends_with_its_user_also_if_the_first_node_of_the_console_is_down(serve, monkeypatch):
+def test_sessions_begin_and_end_also_if_the_first_node_of_the_console_is_down(serve, monkeypatch):
     with (
         cluster_with({"SECURED": "SASL_PLAINTEXT"}, super_users="User:bob;User:ANONYMOUS") as cluster,
         Admin(cluster.bootstrap_servers, timeout_s=60) as admin,
@@ -60,6 +71,7 @@ def test_a_session_ends_with_its_user_also_if_the_first_node_of_the_console_is_d
         wait_until(lambda: api.http.post("session", json={"user": "bob", "password": PASSWORD}).is_success)
         api.get("topics/names")
         cluster.stop(cluster.nodes[0].node_id)
+        api.log_in("bob")
         admin.users.delete("bob")
         monkeypatch.setattr(viewers, "VERIFIED_S", 0)
         wait_until(lambda: api.get("session")["user"] is None)

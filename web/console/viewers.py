@@ -3,10 +3,12 @@
 import secrets
 import threading
 import time
+from contextlib import suppress
+from dataclasses import replace
 
 from starlette.requests import HTTPConnection
 
-from quorumlog.admin import Admin, Servers
+from quorumlog.admin import Admin, AdminError, Servers
 from quorumlog.admin.diagnosis.events import Timeline
 from quorumlog.web.cache import ResultCache
 from quorumlog.web.errors import HttpError
@@ -24,6 +26,7 @@ IDLE_S = 3_600
 LIFETIME_S = 12 * 3_600
 VERIFIED_S = 30.0
 KIND_AGE_S = 60.0
+OTHER_SCRAM = {"SCRAM-SHA-512": "SCRAM-SHA-256", "SCRAM-SHA-256": "SCRAM-SHA-512"}
 
 
 class Viewer(LoggedInClient):
@@ -92,9 +95,8 @@ class Viewers:
         """
         if self._everybody is not None:
             raise ConsoleError(400, "invalid", "this cluster has no logins")
-        new = Viewer(self._settings.servers_of(user, password))  # it connects only when it is used
         with self._logins.admitted():
-            new.verify_credentials(VERIFIED_S)
+            new = _logged_in(self._settings.servers_of(user, password))
         self.end_expired()
         with self._lock:
             own = [token for token, viewer in self._sessions.items() if viewer.user == user]
@@ -142,6 +144,26 @@ class Viewers:
             self.log_out(token)
         if self._everybody is not None:
             self._everybody.close()
+
+
+def _logged_in(servers: Servers) -> Viewer:
+    """Return a viewer whose credentials the cluster has accepted. Raises HttpError, or AdminError if it does not respond.
+
+    A user can have a password for only one of the two SCRAM mechanisms, so both are tried.
+    """
+    try:
+        return _verified(servers)
+    except HttpError:
+        if other := OTHER_SCRAM.get(servers.security.mechanism):
+            with suppress(HttpError, AdminError):  # the listener may lack this mechanism, so the first refusal says more
+                return _verified(replace(servers, security=replace(servers.security, mechanism=other)))
+        raise
+
+
+def _verified(servers: Servers) -> Viewer:
+    viewer = Viewer(servers)  # it connects only when it is used
+    viewer.verify_credentials(VERIFIED_S)
+    return viewer
 
 
 def _admin(servers: Servers) -> Admin:

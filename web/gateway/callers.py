@@ -182,14 +182,8 @@ class Callers:
         return self._users(token.text, VERIFIED_S, request)
 
     def _servers_with(self, token: BearerToken, user: str = "") -> Servers:
-        """Return the connection settings for logging in with this token.
-
-        They include the nodes that other callers know, so a new token works even if the configured nodes are down.
-        """
-        known_servers = [self._settings.servers, *(caller.servers for caller in self._callers.copy().values())]
-        servers = known_servers[0].at(
-            dict.fromkeys(address for settings in known_servers for address in settings.addresses.split(","))
-        )
+        """Return the connection settings for logging in with this token."""
+        servers = self._settings.servers
         security = replace(servers.security, mechanism=OAUTHBEARER, user=user, password="", tokens=GivenTokens(token))
         return replace(servers, security=security, registry_login="")
 

@@ -49,7 +49,7 @@ class BufferedConsumer:
 
     def __init__(self, admin: Admin, settings: Mapping[str, Any]) -> None:
         self._admin = admin
-        self._servers = servers = admin.transport.known_servers()
+        self._servers = servers = admin.servers
         self._consumer = clients.consumer(
             servers, low_memory_settings(servers) | SETTINGS | dict(settings) | {"enable.auto.commit": False}
         )

@@ -152,7 +152,7 @@ class Producers:
         settings = SETTINGS | {"batch.size": kind.batch_size, "enable.idempotence": kind.is_idempotent}
         with self._lock:
             if kind not in self._senders or self._senders[kind].is_broken:
-                self._senders[kind] = _Sender(clients.producer(self._admin.transport.known_servers(), settings))
+                self._senders[kind] = _Sender(clients.producer(self._admin.servers, settings))
             sender = self._senders[kind]
         sender.learn(topic)
         return sender

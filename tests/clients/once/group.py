@@ -273,6 +273,9 @@ class Histories:
 
     def __init__(self, _settings: object) -> None: ...
 
+    def learn_nodes(self, _consumer: object) -> None:
+        pass
+
     def topic_id(self, _topic: str) -> str:
         return "01"
 
