@@ -17,7 +17,7 @@ from .connect_json import has_schema, is_stored_plain
 from .declared import overridden
 from .decoding import DecodedFields, FieldDecoder
 from .errors import RecordMismatch, TooLarge
-from .fitting import extend_kind, move_misfits_to_siblings, with_numbers
+from .fitting import Split, extend_kind, move_misfits_to_siblings, splits_in, with_numbers
 from .flat_json import flat_columns
 from .json_values import all_objects
 from .kinds import KEY_COLUMNS, KEY_FIELDS, KEY_JSON, KEY_SCHEMA, MESSAGE, REST, Kind, check_width, fields_of, merged, object_kind
@@ -75,6 +75,7 @@ class PendingRows:
         self.kind = self._fixed = merged(kind, overridden(kind, self._wanted))
         self.declared = merged(self._wanted, earlier)
         self.size = 0
+        self.split: Split | None = None  # the first one in these rows
         self._parts: list[_Part] = []
         self._rejected: list[pa.RecordBatch] = []
         self._mismatches: list[tuple[Message, Any, str]] = []
@@ -113,12 +114,12 @@ class PendingRows:
     def add_until_mismatch(self, records: PreparedRecords) -> tuple[int, str] | None:
         """Add the records before the first one that does not fit, and return its index and the reason. Raises AdminError."""
         messages = records.messages
-        before = (self.kind, self.size, list(self._parts))
+        before = (self.kind, self.split, self.size, list(self._parts))
         self._add(records)
         reasons = {id(message): reason for message, _, reason in self._mismatches}
         if not reasons:
             return None
-        self.kind, self.size, self._parts = before
+        self.kind, self.split, self.size, self._parts = before
         self._mismatches.clear()
         index = next(index for index, message in enumerate(messages) if id(message) in reasons)
         return self.add_until_mismatch(self.prepare(messages[:index])) or (index, reasons[id(messages[index])])
@@ -217,12 +218,13 @@ class PendingRows:
 
     def _columns(self, kind: Kind, values: Sequence[dict[str, Any]]) -> list[pa.Array]:
         """Return the arrays for the values, and widen the batch's columns if all values fit. Raises RecordMismatch."""
-        wider, columns = _fitted(kind, values, fixed=self._fixed, wanted=self._wanted, declared=self.declared)
+        wider, columns, split = _fitted(kind, values, fixed=self._fixed, wanted=self._wanted, declared=self.declared)
         try:
             self._widen(wider)
         except ValueError:  # earlier rows have numbers that the wider type would round
-            wider, columns = _fitted(kind, values, fixed=self.kind, wanted=self._wanted, declared=self.declared)
+            wider, columns, split = _fitted(kind, values, fixed=self.kind, wanted=self._wanted, declared=self.declared)
             self._widen(wider)
+        self.split = self.split or split
         return columns
 
     def _widen(self, kind: Kind) -> None:
@@ -299,20 +301,24 @@ class PendingRows:
 
 def _fitted(
     kind: Kind, values: Sequence[dict[str, Any]], *, fixed: Kind, wanted: Kind, declared: Kind
-) -> tuple[Kind, list[pa.Array]]:
-    """Return the column types and the arrays that hold the values, with as few new columns as possible. Raises RecordMismatch."""
+) -> tuple[Kind, list[pa.Array], Split | None]:
+    """Return the column types, with as few new ones as possible, the arrays that hold the values, and their first split.
+
+    Raises RecordMismatch.
+    """
     try:
         check_width(kind)
         with suppress(RecordMismatch):
-            return kind, columns_of(kind, values)
+            return kind, columns_of(kind, values), None
         check_width(kind := extend_kind(kind, values, fixed=fixed, wanted=wanted))
         if declared:
             values = [with_numbers(kind, value, declared) for value in values]
         with suppress(RecordMismatch):
-            return kind, columns_of(kind, values)
+            return kind, columns_of(kind, values), None
         values = [move_misfits_to_siblings(kind, value, wanted) for value in values]
+        split = next((split for value in values for split in splits_in(kind, value)), None)
         check_width(kind := extend_kind(kind, values, fixed=kind, wanted=wanted))
-        return kind, columns_of(kind, values)
+        return kind, columns_of(kind, values), split
     except RecursionError:
         raise TooLarge from None
 

@@ -1,7 +1,7 @@
 """How values find their columns: a table gains columns for new fields, and a sibling column for values of another type.
 
 The type of a committed column never changes, because Iceberg could not read the old files then. If `price` is a long, 2.55 goes
-to its sibling `price_decimal`. The last choice is `price_json`, which holds any value. The sink commits such a sibling only
+to its sibling `price_decimal`. The last choice is `price_json`, which holds any value. The sink commits such values only
 with `--split-columns`.
 
 Example: the table has the column `price` (long), and the record {"price": 2.55, "tax": 1} arrives.
@@ -12,12 +12,12 @@ Example: the table has the column `price` (long), and the record {"price": 2.55,
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
 from .arrays import fits
 from .declared import own_columns
@@ -147,17 +147,29 @@ def siblings(kind: Kind) -> set[tuple[str, str]]:
     return {(field.replace(OWN, "_"), suffix) for field, separator, suffix in names if separator and suffix in SIBLINGS}
 
 
-def new_splits(old: Kind, new: Kind) -> list[tuple[str, str]]:
-    """Return the new sibling columns whose values a query of their field's own column would miss.
+class Split(NamedTuple):
+    """A value that is in a sibling column, so that a query of its field's own column misses it."""
 
-    An empty list or object of a field without a column is no such value.
-    """
-    columns = [path.replace(OWN, "_") for path, _ in leaves(new)]
-    return sorted(
-        (field, suffix)
-        for field, suffix in siblings(new) - siblings(old)
-        if any(column == field or column.startswith((f"{field}.", f"{field}[]")) for column in columns)
-    )
+    path: str
+    column: Kind  # of the field's own column
+    suffix: str  # of the sibling
+
+
+def splits_in(kind: Kind, value: Any, path: str = "") -> Iterator[Split]:
+    """Yield the splits in a result of `move_misfits_to_siblings`. An empty list or object of a field without a column is none."""
+    match kind, value:
+        case {"fields": dict(fields)}, dict():
+            for name, member in value.items():
+                field, separator, suffix = name.rpartition(OWN)
+                if separator and suffix in SIBLINGS and field in fields and name not in KEY_COLUMNS:
+                    yield Split(f"{path}.{field}".removeprefix(".").replace(OWN, "_"), fields[field], suffix)
+                else:
+                    yield from splits_in(fields.get(name), member, f"{path}.{name}")
+        case {"list": item}, list():
+            for element in value:
+                yield from splits_in(item, element, f"{path}[]")
+        case {"map": item}, dict():
+            yield from splits_in({"list": item}, list(value.values()), path)
 
 
 class _Unfit(Exception):

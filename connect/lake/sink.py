@@ -28,8 +28,8 @@ from .decoding import FieldDecoder
 from .deletions import ComparisonStopped, DeletionWatch, KeyComparison, TopicEnds
 from .errors import CommitConflict, LakeError, StoreFailure
 from .fingerprints import Fingerprint, fingerprint_of, lacks_history
-from .fitting import new_splits, siblings
-from .kinds import FRACTION, Kind, leaves
+from .fitting import SIBLINGS, Split, siblings
+from .kinds import Kind, is_numeric, leaves
 from .read_ahead import read_ahead
 from .resuming import check_records, lost_text, resume_positions, topic_of
 from .state import REJECTED, DeletionCheck, Lake, Maintenance, SinkCheckpoint, SinkTable
@@ -403,8 +403,8 @@ class Sink:
     def _commit(self, work: _Work, tombstones: Sequence[Mapping[str, object]] = ()) -> None:
         """Verify that the topic is still the same, then commit its pending rows with their offsets, and start a new batch."""
         old, (rows, rejected) = work.state, work.batch.tables()
-        if not self._options.split_columns and (splits := new_splits(old.kind, work.batch.kind)):
-            raise LakeError(_split_text(old, *splits[0]))
+        if work.batch.split and not self._options.split_columns:
+            raise LakeError(_split_text(old, work.batch.split))
         if tombstones:
             rows = pa.concat_tables([rows, pa.Table.from_pylist(tombstones, rows.schema)])
         self._same_topic(work)  # after the records were read: the consumer knows a topic only by its name
@@ -459,13 +459,15 @@ class Sink:
             self._notify(f"{work.state.topic}: the maintenance has failed, and is repeated after the next commit: {error}")
 
 
-def _split_text(state: SinkCheckpoint, path: str, suffix: str) -> str:
+def _split_text(state: SinkCheckpoint, split: Split) -> str:
     """Return the cause and the remedies for values of a field that need a sibling column."""
-    option = f"--column {path}={FRACTION if suffix == 'decimal' else 'double' if suffix == 'double' else 'json'}"
-    is_committed = any(re.match(rf"{re.escape(path)}($|[.\[])", column) for column, _ in leaves(state.kind))
+    path, column, suffix = split
+    are_numbers = isinstance(column, str) and is_numeric(column) and suffix in ("decimal", "double")
+    option = f"--column {path}={SIBLINGS[suffix] if are_numbers else 'json'}"
+    is_committed = any(re.match(rf"{re.escape(path)}($|[.\[])", leaf) for leaf, _ in leaves(state.kind))
     remedy = f"Write the topic to a new destination with {option!r}" if is_committed else f"Pass {option!r}"
     return (
-        f"{state.topic}: the field {path!r} has {suffix} values that do not fit its column, so the sink has stopped before them. "
+        f"{state.topic}: the field {path!r} has values that do not fit its column, so the sink has stopped before them. "
         f"{remedy}. Or pass --split-columns: they then go to a second column, which your queries must also read"
     )
 

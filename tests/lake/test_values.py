@@ -42,9 +42,14 @@ def test_a_value_that_a_query_of_its_column_would_miss_stops_the_sink(parquet):
     assert "new destination with '--column price=decimal(18)'" in parquet.refusal()
     assert parquet.column("price") == [10, 20]
     parquet.capture("--split-columns")
-    parquet.send({"price": 0.01})
-    parquet.capture()
-    assert sum(parquet.column("coalesce(price, price_decimal)")) == 40
+    assert sum(parquet.column("coalesce(price, price_decimal)")) == Decimal("39.99")
+    parquet.send({"tags": [1]})
+    assert "'--column tags=json'" in parquet.refusal()  # although the empty list has made the column `tags_json`
+
+
+def test_empty_lists_before_the_first_item_do_not_stop_the_sink(parquet):
+    parquet.send(*[{"tags": []}] * 5000, {"tags": ["a"]})
+    assert parquet.capture()["rows"] == 5001
 
 
 def test_a_new_field_of_two_types_can_still_be_declared(parquet):
