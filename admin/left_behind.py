@@ -27,11 +27,16 @@ RECORDS = (WAITING_RECORDS,)
 
 @dataclass(frozen=True, slots=True)
 class Omission:
-    """State of one kind that a mirror or a backup does not copy. `is_loss` is true if records are missing."""
+    """State of one kind that a mirror or a backup does not copy. `is_loss` is true if records may be missing or wrong."""
 
     kind: str
     message: str
     is_loss: bool = False
+
+
+def losses_in(left_out: Mapping[str, Iterable[Omission]]) -> list[str]:
+    """Return the messages of the losses among the omissions of several topics."""
+    return [omission.message for omissions in left_out.values() for omission in omissions if omission.is_loss]
 
 
 def left_behind(admin: Admin, method: CopyMethod, topics: Collection[str]) -> Iterator[str]:

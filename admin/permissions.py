@@ -6,7 +6,7 @@ from quorumlog.wire.acls import Operation, is_unauthorized
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .client import Admin
-from .errors import Refused, Unsupported
+from .errors import Refused, Unsupported, if_offered
 
 USER = 101  # a kind of coordinator that only quorumlog has
 
@@ -30,6 +30,13 @@ def check_group(admin: Admin, group: str) -> None:
     response = admin.transport.persist(lambda: admin.transport.send(ApiKey.HEARTBEAT, body))
     if response.error_code == ErrorCode.group_authorization_failed:
         raise Refused(response.error_code, f"the user lacks READ for group {group!r}")
+
+
+def has_cluster_permission(admin: Admin, operation: Operation) -> bool:
+    """Return whether the user may perform an operation on the cluster resource, or the cluster does not say."""
+    body = {"include_cluster_authorized_operations": True}
+    cluster = if_offered(lambda: admin.transport.request(ApiKey.DESCRIBE_CLUSTER, body))
+    return cluster is None or not is_unauthorized(cluster.cluster_authorized_operations, operation)
 
 
 def user_of(admin: Admin) -> str:

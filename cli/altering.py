@@ -1,29 +1,22 @@
 """The preview and the confirmation of changed settings, for `configs alter` and `topics alter`."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 
-from quorumlog.admin import Admin, Refused
-from quorumlog.admin.configs import Change, Kind, Resource
-from quorumlog.cli.options import confirm_action, will_ask
-from quorumlog.cli.progress import notify
+from quorumlog.admin import Admin
+from quorumlog.admin.configs import Change, Resource
+from quorumlog.cli.options import confirm_action
 
 
 def confirm_alteration(admin: Admin, resource: Resource, changes: Sequence[Change], *, dry_run: bool, yes: bool) -> bool:
-    """Return whether to apply changes of settings: not in a dry run, and on a terminal only after confirming risky ones.
+    """Return whether to apply changes of settings: not in a dry run, and only after a confirmation if they can lose records.
 
-    Only a change of a topic that can delete or lose records needs a confirmation. Its consequences are printed first.
+    With `yes`, nothing is examined, so that a cluster in trouble cannot delay the change.
     """
-    warnings: list[str] = []
-    if dry_run or will_ask(yes=yes):
-        admin.configs.alter(resource, changes, validate_only=True)
-        if resource.kind is Kind.TOPIC:
-            from quorumlog.admin.diagnosis.consequences import before_and_after, of_settings
+    from quorumlog.admin.diagnosis.consequences import of_alteration
 
-            with suppress(Refused):  # the user may change settings, but not see them
-                old, new = before_and_after(admin, resource.name, {change.name: change.value for change in changes})
-                warnings = of_settings(admin, admin.topics.describe(resource.name), old, new)
-    for warning in warnings:
-        notify(warning)
+    risks: list[str] = []
+    if dry_run or not yes:
+        admin.configs.alter(resource, changes, validate_only=True)
+        risks = of_alteration(admin, resource, {change.name: change.value for change in changes})
     names = ", ".join(change.name for change in changes)  # a value may be a secret
-    return confirm_action(f"change {names} of {resource}", dry_run=dry_run, yes=yes or not warnings)
+    return confirm_action(f"change {names} of {resource}", dry_run=dry_run, yes=yes or not risks, risks=risks)

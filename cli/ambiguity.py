@@ -87,9 +87,10 @@ def _refusal(chosen: Candidate, other: Candidate) -> str:
     lines = ["two clusters could be meant, so nothing was changed. Repeat the command with one of these options:"]
     for cluster in (chosen, other):
         login = f" --command-config {shlex.quote(str(cluster.properties))}" if cluster.properties else ""
-        lines.append(f"  for {cluster}: -b {cluster.addresses}{login}")
+        options = f"--profile {shlex.quote(cluster.profile)}" if cluster.profile else f"-b {cluster.addresses}{login}"
+        lines.append(f"  for {cluster}: {options}")
     if chosen.is_development:
         lines.append(f"No node of {other} is running. If it is gone for good, run `quorumlog local up --detach` to forget it.")
-    else:
+    elif other.is_development:
         lines.append("Or stop the development cluster with `quorumlog local down`.")
     return "\n".join(lines)

@@ -11,14 +11,15 @@ import click
 from quorumlog.admin.backup.blocks import BackupPath
 from quorumlog.admin.backup.catalogue import CLUSTER, NO_SETTINGS, Catalogue, locked, make_folder, writing
 from quorumlog.admin.backup.objects import opened
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.left_behind import Omission
 from quorumlog.admin.records.positions import Ago, At, goal
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.units import duration_ms, size_text
-from quorumlog.admin.wording import counted, join_limited, utc_text
+from quorumlog.admin.wording import counted, utc_text
 from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.names import topic_names
-from quorumlog.cli.options import admin_of, click_type_from, client_options, parse_key_value, parse_setting
+from quorumlog.cli.options import admin_of, allow_loss_option, click_type_from, client_options, parse_key_value, parse_setting
 from quorumlog.cli.output import output_option, print_data, print_rows, printable
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import TERMINAL, notify
@@ -44,9 +45,6 @@ topic_option = click.option(
     help="Only this topic, or those that match a pattern such as 'orders-*'. Repeatable.",
 )
 dry_run = click.option("--dry-run", is_flag=True, help="Show what would be done.")
-allow_loss = click.option(
-    "--allow-loss", is_flag=True, help="Succeed even if records are left out, such as delayed ones that wait."
-)
 LeftOut = Mapping[str, Sequence[Omission]]
 
 
@@ -74,7 +72,7 @@ def backup() -> None:
     metavar="DURATION",
     help="Delete the generations and the copies of compacted topics that were replaced longer ago than this, such as 30d.",
 )
-@allow_loss
+@allow_loss_option("Succeed even if records are left out, such as delayed ones that wait.")
 @dry_run
 @client_options
 @output_option
@@ -82,7 +80,7 @@ def create(
     directory: BackupPath,
     patterns: tuple[str, ...],
     keep_earlier_ms: int | None,
-    allow_loss: bool,
+    allows_loss: bool,
     dry_run: bool,
     bootstrap_servers: Servers,
     output: str,
@@ -93,8 +91,8 @@ def create(
     committed records are copied, up to a consistent cut through the transactions. Each run adds a generation of the offsets,
     rules and settings. Another cluster than that of the first run is refused, even if it has the same cluster id.
 
-    The exit status is 1 if a topic could not be copied. The others are complete. Without --allow-loss, it is also 1 if delayed
-    records wait, because a backup cannot read them.
+    The exit status is 1 if a topic could not be copied. The others are complete. Without --allow-loss, it is also 1 if the backup
+    lacks records: delayed ones that wait, those that were deleted before it read them, or a part of a transaction.
 
     \b
     quorumlog backup create /backups/prod --topic 'orders-*'
@@ -114,7 +112,8 @@ def create(
             creation = Creation(admin, Catalogue(directory), patterns, TERMINAL, keep_earlier_ms=keep_earlier_ms)
             rows = _with_left_out(creation.run(), creation.left_out)
         print_rows(list(map(_with_size, rows)), output, columns=("topic", "partitions", "new_records", "records", "size"))
-    _conclude(creation.problems, creation.left_out, allow_loss=allow_loss)
+    _fail_on(creation.problems)
+    require_consent(creation.losses, is_given=allows_loss, outcome="the backup is not complete")
 
 
 @backup.command("list")
@@ -207,14 +206,14 @@ def point_in_time(text: str) -> PointInTime:
 @click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of groups, or push subscriptions.")
 @click.option("--rules", is_flag=True, help="Restore ACLs, quotas, tenants and the settings of the cluster and its brokers, too.")
 @click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
-@allow_loss
+@click.option("--with-deleted", is_flag=True, help="Also restore the topics and the records that clients had deleted.")
+@allow_loss_option("Restore although records, their schemas or their denials are missing.")
 @dry_run
 @client_options
 @output_option
 def restore(
     directory: BackupPath,
     no_groups: bool,
-    allow_loss: bool,
     dry_run: bool,
     bootstrap_servers: Servers,
     output: str,
@@ -226,7 +225,8 @@ def restore(
     the same record as before: their committed offsets are translated. A topic that exists must be empty. After an interruption,
     the same command continues. Read access to the backup is enough.
 
-    Topics that were deleted at the source are restored too, as are the records of an interrupted run. --generation omits both.
+    Topics and records that clients had deleted before the last run stay deleted. --topic brings back such a topic. The schemas of
+    the backup are added to those that the cluster has.
 
     With --until, each partition ends before its first record that is not older than an age (2h, 1d) or a time
     (2025-01-31T12:00Z).
@@ -235,13 +235,13 @@ def restore(
     the topic gets unlimited retention instead.
 
     The exit status is 1 if something could not be restored, such as the offsets of a group that has members. Without
-    --allow-loss, it is also 1 if the backup lacks records: delayed ones that waited, or compacted ones that --until needs.
+    --allow-loss, nothing is restored if the backup lacks records, or if the topics would lack their schemas or denials.
 
     \b
     quorumlog backup restore /backups/prod --topic orders --rename orders=orders-before --until 2h
     """
     from quorumlog.admin.backup.progress import locked_if_writable
-    from quorumlog.admin.backup.restore import Choice, Restoration
+    from quorumlog.admin.backup.restore import NOT_RESTORED, Choice, Restoration
 
     choice |= {"renamed": dict(choice["renamed"]), "settings": dict(choice["settings"]), "groups": not no_groups}
     with nullcontext() if dry_run and not isinstance(directory, Path) else locked_if_writable(directory):
@@ -253,18 +253,11 @@ def restore(
             restoration.run(planned)
     rows = _with_left_out([_with_size(work.row()) for work in planned], restoration.left_out)
     print_rows(rows, output, columns=("topic", "as", "partitions", "records", "size"))
-    _conclude(restoration.problems, restoration.left_out, allow_loss=allow_loss)
+    _fail_on(restoration.problems)
+    require_consent(restoration.losses, is_given=choice["allows_loss"], outcome=NOT_RESTORED)  # in a dry run
 
 
-def _conclude(problems: Sequence[str], left_out: LeftOut, *, allow_loss: bool) -> None:
-    """Fail the command if there were problems, or if records were left out and `allow_loss` is not set."""
-    if not allow_loss and (
-        topics := [topic for topic, omissions in left_out.items() if any(omission.is_loss for omission in omissions)]
-    ):
-        problems = [
-            *problems,
-            f"the backup lacks records of {join_limited(topics)}, as described above; --allow-loss accepts that",
-        ]
+def _fail_on(problems: Sequence[str]) -> None:
     if problems:
         raise click.ClickException(printable("; ".join(problems)))
 

@@ -77,6 +77,8 @@ def alter(
 ) -> None:
     """Change settings of a topic, a broker or a group. Other settings do not change.
 
+    A change that can delete or lose records needs a confirmation, which a script gives with --yes.
+
     \b
     Keep the records of all topics without a setting of their own for a week:
         quorumlog configs alter broker --all-brokers --set log.retention.ms=7d

@@ -16,7 +16,7 @@ from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted
 from quorumlog.cli.names import topic_names
-from quorumlog.cli.options import admin_of, client_options, parse_addresses
+from quorumlog.cli.options import admin_of, allow_loss_option, client_options, parse_addresses
 from quorumlog.cli.output import print_rows, printable
 from quorumlog.cli.progress import TERMINAL, notify
 from quorumlog.cli.record_options import from_option
@@ -64,6 +64,7 @@ def _regular_expression(text: str) -> str:
 )
 @click.option("--follow", is_flag=True, help="With --since-promotion: continue to copy new records until Ctrl-C.")
 @click.option("--dry-run", is_flag=True, help="With --since-promotion: show what would be done.")
+@allow_loss_option("Succeed even if records are left out: delayed ones that wait, or those that are deleted meanwhile.")
 @client_options
 def copy(
     topic: str | None,
@@ -72,6 +73,7 @@ def copy(
     to_addresses: str | None,
     to_config: str | None,
     since_promotion: bool,
+    allows_loss: bool,
     bootstrap_servers: Servers,
     **way_back: Any,
 ) -> None:
@@ -101,10 +103,12 @@ def copy(
     to_admin = admin_of(replace(_servers_of_target(bootstrap_servers, to_addresses, to_config), tuning=bootstrap_servers.tuning))
     to_admin.transport.require_advertised()
     if topic is None or target is None:
-        _copy_since_promotion(admin_of(bootstrap_servers), to_admin, **way_back)
+        _copy_since_promotion(admin_of(bootstrap_servers), to_admin, allows_loss=allows_loss, **way_back)
         return
     try:
-        count = copy_topic(admin_of(bootstrap_servers), topic, to_admin, target, start=start, observer=TERMINAL)
+        count = copy_topic(
+            admin_of(bootstrap_servers), topic, to_admin, target, start=start, allows_loss=allows_loss, observer=TERMINAL
+        )
     except SameTopic as error:
         raise click.UsageError(str(error)) from error
     click.echo(f"{counted(count, 'record')} copied to {target}")
@@ -124,13 +128,13 @@ def _check_way_back(*, has_topic: bool, has_cluster: bool) -> None:
 
 
 def _copy_since_promotion(
-    admin: Admin, to_admin: Admin, *, topics: Sequence[str], groups: Sequence[str], follow: bool, dry_run: bool
+    admin: Admin, to_admin: Admin, *, topics: Sequence[str], groups: Sequence[str], follow: bool, dry_run: bool, allows_loss: bool
 ) -> None:
     """Preview, follow or run the copy onto the old topics, and print the result."""
     from quorumlog.admin.way_back.copying import WayBack
 
     to_admin.metadata(())  # a wrong address must not end a copy that follows
-    with WayBack(admin, to_admin, topics or [".*"], TERMINAL, is_preview=dry_run) as way_back:
+    with WayBack(admin, to_admin, topics or [".*"], TERMINAL, is_preview=dry_run, allows_loss=allows_loss) as way_back:
         if follow and not dry_run:
             with StopSignals() as signals, suppress(StopRequested):
                 way_back.follow(signals.check)

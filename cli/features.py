@@ -60,6 +60,6 @@ def upgrade(level: int | None, dry_run: bool, yes: bool, admin: Admin) -> None:
     if dry_run:
         click.echo("the controller agrees; nothing was changed")
         return
-    confirm("Change the formats?", yes=yes, also_scripts=True)
+    confirm("Change the formats?", yes=yes, risks=["the level cannot be lowered again"])
     admin.features.update(wanted, Direction.UPGRADE)
     click.echo(f"{FEATURE} has level {wanted}")

@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin.consent import YES, ConsentNeeded
 from quorumlog.admin.diagnosis.groups import describe_group, summaries
 from quorumlog.admin.errors import partly
 from quorumlog.admin.groups import IdleGroup
@@ -204,9 +205,10 @@ def reset(
         set_offsets(admin, group, new_offsets, is_share=is_share)
     if not is_asked:
         show()
-    if not execute:
-        hint = "" if dry_run else f"; add --yes to {'change the offsets' if exists else 'create the group'}"
-        click.echo(f"nothing was changed{hint}", err=True)
+    if dry_run:
+        click.echo("nothing was changed", err=True)
+    elif not execute:
+        raise ConsentNeeded([f"it would {'change the offsets of' if exists else 'create'} group {group!r}"], option=YES)
     elif new_offsets and not exists:
         click.echo(f"created group {group!r}", err=True)
 

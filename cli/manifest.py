@@ -20,7 +20,7 @@ from quorumlog.admin.manifest.steps import CREATE, DELETE, QUEUE, SCHEMA, TOPIC,
 from quorumlog.admin.manifest.visibility import check_visible
 from quorumlog.admin.wording import counted
 from quorumlog.cli.dependents import warn_of_dependents
-from quorumlog.cli.options import admin_option, confirm, will_ask
+from quorumlog.cli.options import admin_option, confirm
 from quorumlog.cli.output import output_option, print_data, print_result, say
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import notify
@@ -196,13 +196,7 @@ def _acls(steps: Sequence[Step], action: str) -> list[Acl]:
 
 
 def _confirm(steps: Sequence[Step], *, yes: bool) -> None:
-    """Ask for confirmation if a step needs it. Without a terminal and without --yes, raise AdminError."""
-    risky = [step for step in steps if step.needs_confirmation]
-    if not risky or yes:
-        return
-    if not will_ask(yes=yes):
-        need = counted(len(risky), "change needs", "changes need")
-        raise AdminError(f"nothing was changed, because {need} a confirmation; give it with --yes").with_details(
-            [f"  {step}" for step in risky]
-        )
-    confirm(f"Make {counted(len(steps), 'change')}, including {len(risky)} with the risks or deletions above?", yes=yes)
+    """Ask for confirmation if a step needs it. Without a terminal and without --yes, raise ConsentNeeded."""
+    if risky := [str(step) for step in steps if step.needs_confirmation]:
+        question = f"Make {counted(len(steps), 'change')}, including {len(risky)} with the risks or deletions above?"
+        confirm(question, yes=yes, risks=risky)

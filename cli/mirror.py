@@ -13,7 +13,7 @@ from quorumlog.admin.mirrors.broker_settings import SettingsComparison, compare_
 from quorumlog.admin.mirrors.final_report import FinalMirrorReport, stored_report
 from quorumlog.admin.mirrors.plan import MirrorPlan, MirrorSpec, plan_mirror
 from quorumlog.admin.mirrors.standby import StandbyPlan, make_standby, plan_standby
-from quorumlog.admin.mirrors.status import Copy, MirrorStatus, mirror_names, read_status, require, status_of
+from quorumlog.admin.mirrors.status import Copy, MirrorStatus, mirror_names, read_status, status_of
 from quorumlog.admin.settings.choice import read_file
 from quorumlog.admin.settings.servers import ADDRESSES, servers_of
 from quorumlog.admin.waiting import STALLED_S
@@ -22,6 +22,7 @@ from quorumlog.cli.aliases import AliasedGroup
 from quorumlog.cli.options import (
     admin_of,
     admin_option,
+    allow_loss_option,
     bootstrap_option,
     combine_options,
     confirm,
@@ -121,7 +122,7 @@ def create(
     if dry_run:
         return
     if plan.deletes and truncate:
-        confirm("Delete these records in this cluster?", yes=yes, also_scripts=True)
+        confirm("Delete these records in this cluster?", yes=yes, risks=["it would delete the listed records here"])
     started = control.create(admin, source_admin, plan, truncate=truncate, observer=TERMINAL)
     for problem in (*started.problems, *started.differences):
         notify(f"warning: {problem}")
@@ -143,6 +144,7 @@ def create(
     is_flag=True,
     help="Follow the former primary again, as after a rehearsal, and lose what was written here since. Needs --truncate.",
 )
+@allow_loss_option("Follow the source although its user may not fence it.")
 @removal_options
 @admin_option
 @output_option
@@ -156,6 +158,7 @@ def standby(
     sync_s: float | None,
     truncate: bool,
     discards_takeover: bool,
+    allows_loss: bool,
     dry_run: bool,
     yes: bool,
     admin: Admin,
@@ -170,12 +173,12 @@ def standby(
     spec = MirrorSpec(topics, throttle_bytes_per_s=throttle, sync_interval_ms=round(sync_s * 1000) if sync_s else None)
     plan = plan_standby(admin, source_admin, name, spec, TERMINAL, discards_takeover=discards_takeover)
     _print_standby_plan(plan, _compare_settings(admin, source_admin), output)
-    plan.check(truncate=truncate or dry_run)
+    plan.check(truncate=truncate or dry_run, allows_loss=allows_loss)
     if dry_run:
         return
     if plan.deletes:
-        confirm("Delete this data in this cluster?", yes=yes, also_scripts=True)
-    started = make_standby(admin, source_admin, plan, truncate=truncate, observer=TERMINAL)
+        confirm("Delete this data in this cluster?", yes=yes, risks=["it would delete the listed data here"])
+    started = make_standby(admin, source_admin, plan, truncate=truncate, allows_loss=allows_loss, observer=TERMINAL)
     for problem in (*started.problems, *started.differences):
         notify(f"warning: {problem}")
     notify(f"this cluster is the standby of {started.source}")
@@ -289,9 +292,8 @@ def alter(
     if source_admin is None and wanted == control.Alteration():
         raise click.UsageError("give an option that says what to change")
     endangered = control.endangered_rules(admin, name, source_admin) if source_admin and wanted.accepts_new_source else []
-    for line in _listed("the new source lacks these, and the mirror deletes those that it has copied:", endangered):
-        notify(line)
-    if confirm_action(f"change mirror {name}", dry_run=dry_run, yes=yes or not endangered, output=output):
+    risks = [f"the new source lacks this, so the mirror deletes it if it has copied it: {rule}" for rule in endangered]
+    if confirm_action(f"change mirror {name}", dry_run=dry_run, yes=yes or not risks, risks=risks, output=output):
         control.alter(admin, name, wanted, source_admin)
         _print_result(name, "changed", output)
 
@@ -349,6 +351,7 @@ def verify(name: str, topics: Sequence[str], stalled_s: float, admin: Admin, out
     is_flag=True,
     help="If the source cannot be fenced: promote although it has open transactions, or groups with members.",
 )
+@allow_loss_option("Promote although groups, schemas or denials of the topics stay at the source.")
 @rehearsal_option
 @stalled_option
 @removal_options
@@ -361,6 +364,7 @@ def promote(
 
     A standby fences its primary, which then refuses records and offsets, and aborts its open transactions. With any other
     mirror, stop the producers and consumers of the source first. To rehearse beside running producers, use `failover`.
+    The command refuses if groups, schemas or denials of the topics would stay behind.
     Example: quorumlog mirror promote move
     """
     mirror_status = read_status(admin, name, topics)
@@ -392,22 +396,22 @@ def promote(
 @name_argument
 @click.option("--fence", is_flag=True, help="Fence the primary of this standby although it still works.")
 @rehearsal_option
+@allow_loss_option("Fail over although the source cannot be fenced, and may accept more records.")
 @removal_options
 @admin_option
 @output_option
-def failover(*, name: str, fence: bool, is_rehearsal: bool, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+def failover(
+    *, name: str, fence: bool, is_rehearsal: bool, allows_loss: bool, dry_run: bool, yes: bool, admin: Admin, output: str
+) -> None:
     """Let the topics accept producers now, and say what may be missing. This is final.
 
     Use it if the source is lost. Open transactions are aborted. A standby fences its lost primary as soon as that returns.
+    Beside a primary that works, the command needs --fence or --rehearsal.
     Example: quorumlog mirror failover standby --dry-run
     """
     if fence and is_rehearsal:
         raise click.UsageError("give --fence or --rehearsal, not both")
     fences = fence if fence or is_rehearsal else None
-    require(admin, name)
-    why_no_fence = None if is_rehearsal else pairs.why_no_fence(admin, name)
-    if why_no_fence:
-        notify(f"warning: the primary cannot be fenced, so stop its clients: {why_no_fence}")
     if dry_run:
         _print_ending(ending.preview_failover(admin, name, fences=fences), output)
         return
@@ -415,13 +419,9 @@ def failover(*, name: str, fence: bool, is_rehearsal: bool, dry_run: bool, yes: 
         for line in _ending_lines(ending.preview_failover(admin, name, fences=fences)):
             notify(line)
         confirm("Fail over?", yes=yes)
-    report = ending.fail_over(admin, name, on_report=lambda report: _print_ending(report, output), fences=fences)
-    if fences is None and not (report.fences_source or why_no_fence) and name in pairs.own_standbys(admin):
-        notify("warning: the source works, so it is not fenced. Unless this is a rehearsal, repeat the command with --fence")
+    ending.fail_over(admin, name, on_report=lambda report: _print_ending(report, output), fences=fences, allows_loss=allows_loss)
     if own_fence := pairs.own_fence(admin):
         raise click.ClickException(f"mirror {name} has ended, but its topics refuse producers: {own_fence}")
-    if fence and why_no_fence:
-        raise click.ClickException(f"mirror {name} has ended, and its topics accept producers, but the primary is not fenced")
     notify(f"mirror {name} has ended: its topics accept producers")
 
 
@@ -440,9 +440,9 @@ def unpair(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
     for standby in standbys:
         notify(pairs.describe_role(standby))
     is_fenced = any(standby.state.fences for standby in standbys)
-    if confirm_action(
-        f"{'lift the fence of' if is_fenced else 'forget'} standby {name}", dry_run=dry_run, yes=yes, output=output
-    ):
+    risks = [f"if standby {name} still runs, both clusters accept records afterwards"] if is_fenced else []
+    action = f"{'lift the fence of' if is_fenced else 'forget'} standby {name}"
+    if confirm_action(action, dry_run=dry_run, yes=yes, risks=risks, output=output):
         pairs.unpair(admin, name)
         _print_result(name, "unpaired", output)
 

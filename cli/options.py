@@ -3,7 +3,7 @@
 import functools
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, cast
 
@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from quorumlog.admin import Admin, InvalidInput, TopicPartition
 from quorumlog.admin.connection import split_address
+from quorumlog.admin.consent import ALLOW_LOSS, YES, require_consent
 from quorumlog.admin.contact import LOCAL_ADDRESS
 from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.admin.settings.profiles import Profiles
@@ -24,7 +25,7 @@ from quorumlog.cli.output import printable
 from quorumlog.cli.progress import notify
 from quorumlog.cli.seconds import Seconds
 from quorumlog.cli.stopping import limit_time
-from quorumlog.local.default_cluster import find_default_cluster
+from quorumlog.local.default_cluster import Candidate, beside_local_clusters, find_default_cluster
 
 Target = tuple[str, tuple[int, ...]]  # a topic and some of its partitions; none means all
 
@@ -166,15 +167,18 @@ def _on_addresses(has_login: bool, context: click.Context, _option: click.Parame
     servers_at = functools.partial(choose, are_given=are_given, overrides=overrides, has_login=has_login)
     servers = servers_at(text if are_given else "", source=source)
     context.meta[HAS_ADDRESSES] = bool(servers.addresses)
+    is_named = are_given or source is not None or "bootstrap.servers" in overrides
+    profile = "" if is_named else Profiles.load().current
     if not servers.addresses and (addresses := _default_servers()):
         servers = servers.at([addresses])
     elif not servers.addresses:
-        has_properties = source is not None or bool(Profiles.load().current)
-        default = find_default_cluster(servers.security, may_be_development=not has_properties)
+        default = find_default_cluster(servers.security, may_be_development=source is None and not profile)
         context.meta[DEFAULT_CLUSTER] = default
         if login := source_of(default.chosen):
             servers = servers_at("", source=login)
         servers = servers.at([default.chosen.addresses])
+    if profile:
+        context.meta[DEFAULT_CLUSTER] = beside_local_clusters(Candidate(servers.addresses, profile=profile))
     return replace(servers, tuning=tuple(tuning.items()))
 
 
@@ -190,7 +194,7 @@ def _default_servers() -> str:
 SOURCE = "quorumlog.source"  # in the context: the file or profile that was named
 PROPERTIES = "quorumlog.properties"  # those of -X: for the connection, and for librdkafka
 HAS_ADDRESSES = "quorumlog.has_addresses"  # whether an option, a variable, a file or a profile has named the cluster
-DEFAULT_CLUSTER = "quorumlog.default_cluster"  # the cluster that was found on this machine otherwise
+DEFAULT_CLUSTER = "quorumlog.default_cluster"  # the cluster that the command uses although it names none
 _bootstrap_server = functools.partial(
     click.option,
     "-b",
@@ -351,8 +355,13 @@ def wait_option[Command: Callable[..., Any]](**how: Any) -> Callable[[Command], 
 # For a command that deletes, moves or revokes something. It calls `confirm_action`, or `confirm`.
 removal_options = combine_options(
     click.option("--dry-run", is_flag=True, help="Check and show what would happen, and change nothing."),
-    click.option("--yes", is_flag=True, help="Do not ask for confirmation. Without a terminal, most commands never ask."),
+    click.option(YES, is_flag=True, help="Do not ask for confirmation. A script needs it to accept a risk."),
 )
+
+
+def allow_loss_option[Command: Callable[..., Any]](text: str) -> Callable[[Command], Command]:
+    """Return the flag --allow-loss, with `text` as its help. The command receives it as `allows_loss`."""
+    return click.option(ALLOW_LOSS, "allows_loss", is_flag=True, help=text)
 
 
 def confirm_action(
@@ -362,21 +371,26 @@ def confirm_action(
     yes: bool,
     check: Callable[[], object] | None = None,
     output: str = "table",
+    risks: Sequence[str] = (),
     also_scripts: bool = False,
 ) -> bool:
     """Return whether to perform an action such as "delete user 'ann'", after asking for confirmation on a terminal.
 
-    A dry run prints "would ..." and returns False. If the user declines, Abort is raised.
+    A dry run prints "would ..." and returns False. If the user declines, Abort is raised. Without a terminal and without `yes`,
+    ConsentNeeded is raised if the action has `risks`, or if `also_scripts` must confirm it.
 
     `check` raises what the action would raise. It runs only before a preview or a question on a terminal, so a script needs no
     permission for it.
     """
     if check and (dry_run or will_ask(yes=yes)):
         check()
+    if dry_run or yes or _has_terminal():  # otherwise the refusal has them
+        for risk in risks:
+            notify(risk)
     if dry_run:
         click.echo(f"would {printable(action)}", err=output != "table")
         return False
-    confirm(f"{action[0].upper()}{action[1:]}?", yes=yes, also_scripts=also_scripts)
+    confirm(f"{action[0].upper()}{action[1:]}?", yes=yes, risks=[f"it would {action}"] if also_scripts else risks)
     return True
 
 
@@ -385,13 +399,15 @@ def confirm_removal(what: str, *, dry_run: bool, yes: bool, check: Callable[[], 
     return confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check)
 
 
-def confirm(question: str, *, yes: bool, also_scripts: bool = False) -> None:
+def confirm(question: str, *, yes: bool, risks: Sequence[str] = ()) -> None:
     """Ask the user at a terminal a yes/no question, unless `yes` is set, and raise Abort if the user declines.
 
-    With `also_scripts`, a script without --yes must answer on its standard input, too.
+    A script is not asked. If there are `risks`, it needs `yes`, or ConsentNeeded is raised with them.
     """
-    if will_ask(yes=yes) or (also_scripts and not yes):
+    if will_ask(yes=yes):
         click.confirm(printable(question), abort=True, err=True)
+    else:
+        require_consent(risks, is_given=yes, option=YES)
 
 
 def will_ask(*, yes: bool) -> bool:

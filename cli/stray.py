@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING
 
 import click
 
+from quorumlog.admin.consent import require_consent
+from quorumlog.admin.errors import AdminError
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import counted
 from quorumlog.cli.aliases import AliasedGroup
-from quorumlog.cli.options import admin_of, client_options, confirm_action, removal_options
+from quorumlog.cli.options import admin_of, allow_loss_option, client_options, confirm_action, removal_options
 from quorumlog.cli.output import output_option, print_rows
 from quorumlog.cli.paths import UserPath
 from quorumlog.cli.progress import notify, progress
@@ -108,10 +110,10 @@ def _print_logs(logs: "Sequence[Stray]", output: str) -> None:
     type=click.IntRange(min=1),
     help="Number of partitions of the new topic. [default: the highest salvaged partition + 1]",
 )
-@click.option("--allow-loss", is_flag=True, help="Salvage the intact records of a damaged log, and leave out the others.")
+@allow_loss_option("Salvage the intact records of a damaged log, and leave out the others.")
 @client_options
 def restore(
-    directories: Sequence[Path], target: str, partitions: int | None, allow_loss: bool, bootstrap_servers: Servers
+    directories: Sequence[Path], target: str, partitions: int | None, allows_loss: bool, bootstrap_servers: Servers
 ) -> None:
     """Write the records of stray logs into a new topic.
 
@@ -136,10 +138,11 @@ def restore(
             f"--partitions is {partitions}, and partition {partitions_min - 1} has a log: allowed are {partitions_min} or more"
         )
     count = sum(log.count for log in logs)
-    losses = "\n".join(f"  {log.topic}-{log.partition}: {loss}" for log in logs for loss in _losses(log))
-    if losses and not (allow_loss and count):
-        advice = f"To salvage {counted(count, 'record')} without them, add --allow-loss." if count else "No record is left."
-        raise click.ClickException(f"the log is damaged, and nothing was written. These cannot be salvaged:\n{losses}\n{advice}")
+    losses = [f"{log.topic}-{log.partition}: {loss}" for log in logs for loss in _losses(log)]
+    if losses and not count:
+        raise AdminError("the log is damaged, and no record is left:").with_details([f"- {loss}" for loss in losses])
+    outcome = f"nothing was written, because the log is damaged, and only {counted(count, 'record')} can be salvaged"
+    require_consent(losses, is_given=allows_loss, outcome=outcome)
     admin = admin_of(bootstrap_servers)
     if admin.topics.find(target) is not None:
         raise click.ClickException(f"topic {target!r} exists; give --to the name of a new one")
@@ -160,7 +163,7 @@ def restore(
                 advance(len(records))
     click.echo(f"{counted(count, 'record')} restored to {target}")
     if losses:
-        click.echo(f"left out:\n{losses}")
+        click.echo("\n- ".join(["left out:", *losses]))
 
 
 def _losses(log: "StrayRecords") -> list[str]:

@@ -24,14 +24,24 @@ SEEN_FILE = "standard-cluster.json"  # in the development cluster's directory: t
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A cluster on this machine that a command without an address could mean. `properties` has the login, if it needs one."""
+    """A cluster that a command without an address could mean: one on this machine, or that of the profile in use.
+
+    `properties` has the login of a cluster on this machine, if it needs one.
+    """
 
     addresses: str
     is_development: bool = False
     properties: Path | None = None
+    profile: str = ""
 
     def __str__(self) -> str:
-        return f"the {'development cluster' if self.is_development else 'cluster'} at {self.addresses.partition(',')[0]}"
+        kind = f"profile {self.profile}" if self.profile else "development cluster" if self.is_development else "cluster"
+        return f"the {kind} at {self.addresses.partition(',')[0]}"
+
+    @property
+    def nodes(self) -> set[str]:
+        """The addresses of the nodes, with one spelling for this machine."""
+        return {address.strip().replace("localhost:", f"{HOST}:") for address in self.addresses.split(",")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +65,16 @@ def find_default_cluster(security: Security = OPEN, *, may_be_development: bool 
     if is_standard_up is None:
         return DefaultCluster(development, other=standard)
     return DefaultCluster(standard, other=development) if is_standard_up else DefaultCluster(development)
+
+
+def beside_local_clusters(chosen: Candidate) -> DefaultCluster:
+    """Return the cluster of a profile, with another one that is up on this machine if there is any."""
+    default = find_default_cluster()
+    for local in filter(None, (default.chosen, default.other)):
+        is_up = local.is_development or not all(is_free(int(address.rpartition(":")[2])) for address in local.nodes)
+        if is_up and local.nodes.isdisjoint(chosen.nodes):
+            return DefaultCluster(chosen, other=local)
+    return DefaultCluster(chosen)
 
 
 def forget_standard_cluster() -> None:

@@ -108,3 +108,5 @@ SOURCE_PAIRING = ReportName[Pairing]("quorumlog.mirror.source.pairing")
 SOURCE_ENDS = ReportName[FinalEnds]("quorumlog.mirror.source.ends")
 SOURCE_MEMBERS = ReportName[dict[str, list[str]]]("quorumlog.mirror.source.members")
 """The selected groups that have members at the source, each with the copied topics in which it has a position."""
+SOURCE_UNCOPIED = ReportName[dict[str, list[str]]]("quorumlog.mirror.source.uncopied")
+"""A sentence for each thing that the copied topics need and the mirror leaves at the source, with the topics that need it."""

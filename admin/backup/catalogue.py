@@ -73,6 +73,7 @@ class PartitionCopy:
     last_epoch: int | None = None  # of the leader that wrote the last record of the last file
     since_ms: int = 0  # when it was read from its start; 0 if that is unknown
     earlier: list[PartitionCopy] = field(default_factory=list)  # the copies that it has replaced, the oldest first
+    unread: list[tuple[int, int]] = field(default_factory=list)  # the last ranges that the cluster deleted before a run read them
 
     @property
     def records(self) -> int:
@@ -270,7 +271,8 @@ def _partition(content: Mapping[str, Any]) -> PartitionCopy:
     files = [DataFile(**file) for file in content["files"]]
     last_epoch = content.get("last_epoch", content["epoch"])
     earlier = [*map(_partition, content.get("earlier", ()))]
-    return PartitionCopy(content["next"], content["epoch"], files, last_epoch, content["since_ms"], earlier)
+    unread = [(start, end) for start, end in content.get("unread", ())]
+    return PartitionCopy(content["next"], content["epoch"], files, last_epoch, content["since_ms"], earlier, unread)
 
 
 def _by_number(by_text: Mapping[str, Any]) -> dict[int, Any]:

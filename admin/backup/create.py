@@ -11,8 +11,9 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import AdminError, partly
 from quorumlog.admin.groups import Commit
-from quorumlog.admin.left_behind import RECORDS, Omission, find
+from quorumlog.admin.left_behind import RECORDS, Omission, find, losses_in
 from quorumlog.admin.observer import SILENT, Observer
+from quorumlog.admin.permissions import has_cluster_permission
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
@@ -21,13 +22,15 @@ from quorumlog.admin.topics import EARLIEST
 from quorumlog.admin.units import size_text
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.features.all_state_kinds import state_kinds
+from quorumlog.metadata.features.delays import WAITING_RECORDS
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
+from quorumlog.wire.acls import Operation
 from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.identity import ClusterIdentity, updated_pin
 from quorumlog.wire.ids import TopicPartition
 
-from . import generations
+from . import deletions, generations
 from .blocks import DamagedFile
 from .catalogue import (
     BACKUP,
@@ -79,6 +82,7 @@ class Work:
     replaces: bool  # the topic is copied again from its start, and the present copy becomes an earlier one
     began_ms: int
     tombstones_ms: int | None = None  # how long a compacted topic keeps them
+    expires_ms: int | None = None  # the least age at which retention deletes records
 
     @property
     def offsets(self) -> int:
@@ -131,12 +135,18 @@ class Creation:
         self._copied_again: set[str] = set()  # the topics that this run began again, because it may have missed a tombstone
         self._deleted: dict[TopicPartition, list[range]] = {}  # offsets that the cluster deleted before this run read them
         self._is_consistent = True
+        self._with_markers: set[str] = set()  # topics that are not compacted, and in which the run read offsets without records
         self.names = chosen(list(self._replicas), patterns)
         self.problems: list[str] = []
         self.left_out: dict[str, list[Omission]] = {CLUSTER: []}
         self._has_advised = False
         self._keep_earlier_ms = keep_earlier_ms
         self._wants_all = not patterns or any(set(pattern) & set("*?[") for pattern in patterns)
+
+    @property
+    def losses(self) -> list[str]:
+        """A sentence for each omission after which a restore could lack records, or have wrong ones."""
+        return losses_in(self.left_out)
 
     def planned(self) -> list[Work]:
         """Return the offsets to read from each selected topic. A topic that cannot be continued is added to `problems`."""
@@ -201,7 +211,7 @@ class Creation:
         self._history.pin(self._pinned)
         previous_states = self._continue_history()
         if self._wants_all:
-            self._note_hidden_topics()
+            self._note_hidden()
         if not self._history.index.entries:  # so that an interrupted first run has them
             self._add_settings(list(self._admin.groups.all()))
             add_rules(self.backup, self._admin, self._note_unreadable)
@@ -287,11 +297,15 @@ class Creation:
             )
         for name in doubtful:
             message = f"{name}: keys may be missing if they were updated and compacted while the run read its last records"
-            self._note(Omission("compacted values", message), self.left_out[name])
+            self._note(Omission("compacted values", message, is_loss=True), self.left_out[name])
         if cut.doubt:
-            self._note(Omission("transactions", f"{TORN}: {cut.doubt}"), self.left_out[CLUSTER])
-        if cut.doubt or doubtful:
-            self._note_running_streams(list(self._works) if cut.doubt else doubtful)
+            is_loss = cut.has_transactions or bool(self._with_markers)
+            self._note(Omission("transactions", f"{TORN}: {cut.doubt}", is_loss), self.left_out[CLUSTER])
+        if cut.mirrored:
+            message = f"{TORN}: a mirror writes {join_limited(list(cut.mirrored))}; a backup of its source avoids that"
+            self._note(Omission("transactions", message, not self._with_markers.isdisjoint(cut.mirrored)), self.left_out[CLUSTER])
+        if uncertain := list(self._works) if cut.doubt or cut.mirrored else doubtful:
+            self._note_running_streams(uncertain)
         return cut
 
     def _log_starts(self) -> Offsets:
@@ -312,7 +326,7 @@ class Creation:
         if applications := streams_applications(running, uncertain_topics):
             self._is_consistent = False
             message = f"the generation is not complete: the state of {join_limited(applications)} may not match its offsets"
-            self._note(Omission("transactions", message), self.left_out[CLUSTER])
+            self._note(Omission("transactions", message, is_loss=True), self.left_out[CLUSTER])
 
     def _drop_deleted(self, names: Sequence[str]) -> set[str]:
         """Return those of these topics that the cluster has deleted, and continue the run without them."""
@@ -338,7 +352,7 @@ class Creation:
             raise AdminError("it was deleted during the run, or a partition has no leader. Repeat the command")
         if ends == {number: copied.next for number, copied in topic.partitions.items()}:
             return False
-        if not any(omission.is_loss for omission in self.left_out[topic.name]):
+        if not any(omission.kind == WAITING_RECORDS.name for omission in self.left_out[topic.name]):
             self._find_left_out(topic.name, [topic.name])
         began_ms = round(1000 * time.time())
         spans = self._missing_spans(topic)
@@ -371,8 +385,10 @@ class Creation:
         states = {name: replace(state, is_deleted=name in deleted) for name, state in previous_states.items()}
         for topic in self._catalogue.intact_topics(sorted(deleted - states.keys())):
             states[topic.name] = replace(present_state(topic, now_ms), is_deleted=True)
+        log_starts = self._log_starts()
         for name, work in self._works.items():
-            states[name] = replace(present_state(work.topic, now_ms), ends={})
+            erased = (states[name].erased if name in states else {}) | self._erased(work, log_starts, now_ms)
+            states[name] = replace(present_state(work.topic, now_ms), ends={}, erased=erased)
             self._settings.left_out[name] = self.left_out[name]
         for partition, end in sorted(cut.ends.items()):
             if partition.topic in self._works:
@@ -386,6 +402,16 @@ class Creation:
         self._history.add(generation, now_ms, is_complete=not self.problems, is_consistent=self._is_consistent)
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
+
+    def _erased(self, work: Work, log_starts: Offsets, now_ms: int) -> dict[int, int]:
+        """Return the start of each partition of a topic in which a client has deleted records that the backup has."""
+        folder = self._catalogue.folder(work.topic.name)
+        erased = {}
+        for number, copy in work.topic.partitions.items():
+            start = log_starts.get(TopicPartition(work.topic.name, number), 0)
+            if deletions.is_erased(folder, copy, start, expires_ms=work.expires_ms, now_ms=now_ms):
+                erased[number] = start
+        return erased
 
     def _gone_topics(self, topic_ids: Mapping[str, uuid.UUID]) -> set[str]:
         """Return the copied topics that are deleted, hidden or created again, given the cluster's present topics."""
@@ -426,13 +452,17 @@ class Creation:
             self._note_unreadable(f"the backup has no offsets of group {group!r}: {error}")
         return {group: offsets.get(group, {}) for group in groups}
 
-    def _note_hidden_topics(self) -> None:
-        """Warn if the user may not describe all topics, because the backup may then lack some.
+    def _note_hidden(self) -> None:
+        """Report that the user may not describe all topics or groups. That is a loss if the whole cluster is to be backed up.
 
         The probe is a random topic name: it is reported as unknown to a user who may describe all topics, and refused otherwise.
         """
         if any(error.is_not_permitted for error in self._admin.metadata([f"backup-probe-{uuid.uuid4().hex}"]).errors.values()):
-            self._note_unreadable("the user may not describe all topics: the backup has only those that it may describe")
+            message = "the user may not describe all topics: the backup has only those that it may describe"
+            self._note(Omission("unreadable", message, is_loss=not self._patterns), self.left_out[CLUSTER])
+        if not has_cluster_permission(self._admin, Operation.DESCRIBE):
+            message = "the user lacks DESCRIBE on the cluster: the backup has only the groups that it may describe"
+            self._note(Omission("unreadable", message, is_loss=not self._patterns), self.left_out[CLUSTER])
 
     def _plan_topic(self, name: str) -> Work:
         """Plan the backup of one topic: continue its copy, or begin a new one if compaction may have removed tombstones."""
@@ -459,25 +489,32 @@ class Creation:
         age_ms = abs(now_ms - topic.read_ms)  # a run whose clock was far ahead can be of any age
         replaces = topic.records > 0 and tombstones_ms is not None and age_ms > tombstones_ms // 2
         if replaces:
-            self._missing_spans(topic)  # the new copy must continue the old one
+            self._missing_spans(topic, is_continued=False)  # the new copy must continue the old one
             topic = generations.successor(topic)
         topic.settings = settings
         topic.replicas = self._replicas[name]
-        return Work(topic, self._missing_spans(topic), is_compacted, replaces, now_ms, tombstones_ms)
+        wanted = self._missing_spans(topic, is_continued=old is not None and not replaces)
+        return Work(topic, wanted, is_compacted, replaces, now_ms, tombstones_ms, deletions.expiry_ms(values))
 
-    def _missing_spans(self, topic: TopicCopy) -> dict[int, Span]:
-        """Return the offsets of each partition that the backup still lacks, and report records that were deleted meanwhile."""
+    def _missing_spans(self, topic: TopicCopy, *, is_continued: bool = True) -> dict[int, Span]:
+        """Return the offsets of each partition that the backup still lacks.
+
+        If a copy `is_continued`, the records that were deleted since it was last read are reported.
+        """
         spans = stable_spans(self._admin, topic.name, self._notify)
         starts = next_offsets(self._admin, topic, spans)
         for number, span in spans.items():
             copied = topic.partitions.setdefault(number, PartitionCopy(since_ms=topic.read_ms))
-            if copied.files and copied.next < span.start:
-                self._notify(
-                    f"{topic.name}-{number}: the cluster deleted offsets {copied.next} to {span.start - 1} since the last run"
-                )
+            if is_continued and copied.next < span.start:
+                self._note_unread(topic, number, range(copied.next, span.start))
             is_contiguous = copied.next >= span.start and copied.files
             spans[number] = Span(max(starts.get(number, 0), span.start), span.end, copied.epoch if is_contiguous else None)
         return spans
+
+    def _note_unread(self, topic: TopicCopy, number: int, offsets: range) -> None:
+        """Report offsets that were deleted before the run could read them, and store that for a restore."""
+        deletions.remember_unread(topic.partitions[number], offsets)
+        self._note(deletions.unread_omission(topic.name, number, offsets), self.left_out[topic.name])
 
     def _read_all(self, work: Work) -> None:
         """Copy the planned records of a topic, and repeat for a compacted topic until a pass is short.
@@ -508,15 +545,21 @@ class Creation:
         since_ms = topic.read_ms if records_before else round(1000 * time.time())
         writer = self._append(work)
         has_gaps = has_skipped or topic.records - records_before < work.offsets
+        if has_gaps and not has_skipped and not work.is_compacted:
+            self._with_markers.add(topic.name)
         now_ms = round(1000 * time.time())
-        doubt = Omission("deleted keys", f"{topic.name}: {MISSED_TOMBSTONES}")
+        doubt = Omission("deleted keys", f"{topic.name}: {MISSED_TOMBSTONES}", is_loss=True)
         if has_gaps and topic.records and work.tombstones_ms is not None and abs(now_ms - since_ms) > work.tombstones_ms:
             if records_before and topic.name not in self._copied_again:
                 writer.save()
                 self._copied_again.add(topic.name)
                 self._records_before[topic.name] = 0
                 topic = generations.successor(topic)
-                self._read(replace(work, topic=topic, wanted=self._missing_spans(topic), replaces=True, began_ms=now_ms))
+                self._read(
+                    replace(
+                        work, topic=topic, wanted=self._missing_spans(topic, is_continued=False), replaces=True, began_ms=now_ms
+                    )
+                )
                 return True
             self._note(doubt, self.left_out[topic.name])
         topic.read_ms = work.began_ms
@@ -530,7 +573,7 @@ class Creation:
 
     def _append(self, work: Work) -> TopicWriter:
         """Append the planned offsets to a topic's files, and save the progress periodically. The caller saves the rest."""
-        reading = TopicReading(self._admin, work.topic.name, work.wanted, self._notify)
+        reading = TopicReading(self._admin, work.topic.name, work.wanted, SILENT.notify)
         if targets.topic_id(self._admin, work.topic.name) != work.topic.id:
             raise AdminError("the topic was deleted and created again during the run")
         self._catalogue.remove_leftovers(self._catalogue.load_topic(work.topic.name))
@@ -548,6 +591,7 @@ class Creation:
                     saved_s = time.monotonic()
         for partition, unread in reading.deleted:
             self._deleted.setdefault(partition, []).append(unread)
+            self._note_unread(work.topic, partition.partition, unread)
         for number, span in work.wanted.items():
             copied = work.topic.partitions[number]
             if span.end > copied.next:

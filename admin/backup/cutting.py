@@ -12,7 +12,6 @@ from quorumlog.admin.fetching import BATCH_BYTES_MAX, fetch
 from quorumlog.admin.groups import Commit
 from quorumlog.admin.mirrors.status import visible_mirrors
 from quorumlog.admin.topics import LATEST
-from quorumlog.admin.wording import join_limited
 from quorumlog.host.waiting import attempts
 from quorumlog.metadata.internal_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader, read_header
@@ -44,6 +43,7 @@ class Cut:
     late: dict[TopicPartition, list[tuple[int, int]]] = field(default_factory=dict)  # offset ranges that do not belong to it
     has_transactions: bool = False
     doubt: str = ""  # why it may have a part of a transaction
+    mirrored: Collection[str] = ()  # the topics that a mirror writes, in which it may have one, too
 
 
 def take_cut(admin: Admin, topics: Collection[str], read_commits: Callable[[], Commits]) -> Cut:
@@ -54,8 +54,7 @@ def take_cut(admin: Admin, topics: Collection[str], read_commits: Callable[[], C
         return cut
     # Only the coordinators of the source know which of the mirrored batches belong together.
     ends = {**cut.ends, **_plain_cut(admin, mirrored, lambda: cut.commits).ends}
-    doubt = f"a mirror writes {join_limited(sorted(mirrored))}; a backup of its source avoids that"
-    return replace(cut, ends=ends, doubt="; ".join(filter(None, (cut.doubt, doubt))))
+    return replace(cut, ends=ends, mirrored=sorted(mirrored))
 
 
 def _local_cut(admin: Admin, topics: Collection[str], read_commits: Callable[[], Commits]) -> Cut:

@@ -30,6 +30,7 @@ class TopicState:
     ends: dict[int, int]  # by partition
     late: dict[int, list[tuple[int, int]]] = field(default_factory=dict)  # offsets of transactions that were decided later
     is_deleted: bool = False
+    erased: dict[int, int] = field(default_factory=dict)  # by partition: the offset before which a client has deleted the records
 
 
 @dataclass(frozen=True, slots=True)

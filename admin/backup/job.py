@@ -39,7 +39,9 @@ class Choice:
     groups: bool = True
     rules: bool = False  # also restore ACLs, quotas, tenants and the settings of brokers
     allow_deletion: bool = False  # accept that retention or compaction deletes restored records
-    generation: int | None = None  # by default the newest, with deleted topics and the records of an interrupted run
+    generation: int | None = None  # by default the newest, with the records of an interrupted run
+    with_deleted: bool = False  # also restore the topics and the records that clients had deleted
+    allows_loss: bool = False  # accept what `Restoration.losses` names
 
     def names(self, topics: Sequence[str]) -> dict[str, str]:
         """Map the name of each selected topic in the backup to its name after the restore. Raises AdminError."""

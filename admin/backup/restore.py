@@ -10,8 +10,9 @@ from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import AdminError, if_offered
-from quorumlog.admin.left_behind import Omission, omitted
+from quorumlog.admin.left_behind import Omission, losses_in, omitted
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.targets import NewTarget
@@ -23,22 +24,25 @@ from quorumlog.metadata.features.growth import GROWTHS
 from quorumlog.metadata.features.shares import AUTHORIZATION_REQUIRED, SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.growth import GROWTH
+from quorumlog.registry.records import Record
 
-from . import files, generations, retention
+from . import deletions, files, generations, retention
 from .blocks import DamagedFile
 from .catalogue import CLUSTER, NO_SETTINGS, Catalogue, Settings, TopicCopy
 from .create import INTERNAL, TORN
 from .event_ids import WINDOW, unique_end
-from .history import Generation, History
+from .history import Generation, History, TopicState
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
-from .rules import plan_acls
-from .schema_ids import SCHEMAS
+from .rules import missing_denials, plan_acls
+from .schema_ids import SCHEMAS, append_to_registry, plan_merge, unreadable_topics
 from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
 from .subscriptions import Subscriptions, plan_subscriptions
 
 __all__ = ["Choice", "Restoration", "Target"]
+
+NOT_RESTORED = "nothing was restored"
 
 
 class Restoration:
@@ -78,9 +82,16 @@ class Restoration:
             self.backup.groups.setdefault(group, {}).setdefault(topic, {})[number] = offset
         self._changes: list[Change] = []
         self._subscriptions: Subscriptions = {}
+        self._schema_records: list[Record] = []  # that merge the backup's schemas into those of the cluster
+        self._losses: list[Omission] = []  # that concern no single topic
         self.left_out: dict[str, list[Omission]] = {}
         self.notes: list[str] = []
         self.problems: list[str] = []
+
+    @property
+    def losses(self) -> list[str]:
+        """A sentence for each reason why the planned restore may lack records, or give wrong, unreadable or unprotected ones."""
+        return losses_in(self.left_out)
 
     def _unfinished_progress(self) -> dict[str, Any] | None:
         """Return the progress of a selected topic whose restore from an existing generation was interrupted."""
@@ -121,27 +132,22 @@ class Restoration:
             self._settings.left_out |= {name: latest.left_out[name] for name in names if name in latest.left_out}
 
     def _names(self) -> dict[str, str]:
-        """Map the old names of the topics to their new ones. With `--generation`, a deleted topic must be asked for."""
+        """Map the old names of the topics to their new ones. A deleted topic must be asked for."""
         choice = self._choice
         names = choice.names(self.backup.topics)
         if self._generation is None:
             return names
         states = self._generation.topics
-        deleted = [name for name in names if name in states and states[name].is_deleted]
-        if choice.generation is None:
-            if deleted:
-                self.notes.append(
-                    f"deleted at the source, and restored too: {', '.join(deleted)}; "
-                    f"--generation {self._number} restores the exact state after that run"
-                )
-            return names
-        later = [name for name in names if name not in states]
-        deleted = [] if choice.patterns else [name for name in deleted if name not in choice.renamed]
+        later = [] if choice.generation is None else [name for name in names if name not in states]
+        unnamed = [] if choice.patterns or choice.with_deleted or choice.until else sorted(names.keys() - choice.renamed.keys())
+        deleted = [name for name in unnamed if name in states and states[name].is_deleted]
         notes = []
         if later:
             notes.append(f"not restored with --generation: {join_limited(later)}, which generation {self._number} lacks")
         if deleted:
-            notes.append(f"not restored without --topic: {join_limited(deleted)}, which the cluster had deleted")
+            notes.append(
+                f"not restored without --topic or --with-deleted: {join_limited(deleted)}, which the cluster had deleted"
+            )
         if notes and (len(later) + len(deleted) == len(names) or not set(later).isdisjoint([*choice.patterns, *choice.renamed])):
             raise AdminError("; ".join(notes))
         self.notes += notes
@@ -155,20 +161,45 @@ class Restoration:
         elif generation.has_transactions and self._choice.until is not None:
             self.notes.append(f"{TORN}: --until goes by timestamps, unlike --generation")
         elif self._with_later_records and self._choice.until is None:
-            self.notes.append(
+            message = (
                 f"{TORN}: the records after the last cut, such as those of an interrupted run, are restored too; "
                 f"--generation {self._number} avoids that"
             )
+            self._losses.append(Omission("transactions", message, is_loss=generation.has_transactions))
         elif generation.has_transactions:
             times_ms = {generation.topics[name].time_ms if name in generation.topics else None for name in names}
             if len(times_ms) > 1:
-                self.notes.append(f"{TORN}: the topics were last read by different runs")
+                self._losses.append(
+                    Omission("transactions", f"{TORN}: the topics were last read by different runs", is_loss=True)
+                )
         if generation is not None and self._number != self._history.index.entries[-1].number:
             self.notes.append(f"generation {self._number} is not the newest: what was revoked or deleted after it comes back")
         if SCHEMAS in names.values() and not if_offered(self._admin.features.level):
             self.notes.append("a registry other than quorumlog's may give out again the schema ids that the backup lacks")
-        if SCHEMAS not in names.values() and self._lacks_schemas():
-            remedy = "restore that topic under its own name" if SCHEMAS in self.backup.topics else "the backup lacks that topic"
+
+    def _merges_schemas(self, names: Mapping[str, str]) -> bool:
+        """Return whether the backup's schemas are selected, and the registry of a quorumlog cluster has some already."""
+        if names.get(SCHEMAS) != SCHEMAS or SCHEMAS not in self._cluster.topics or self._saved_progress(SCHEMAS) is not None:
+            return False
+        return any(targets.ends(self._admin, SCHEMAS, 1).values()) and bool(if_offered(self._admin.features.level))
+
+    def _plan_merge(self) -> None:
+        """Plan the merge of the backup's schemas into those of the cluster."""
+        merge = plan_merge(self._admin, self._catalogue)
+        self._schema_records = merge.records
+        self.notes.append("the backup's schemas are added to the registry" if merge.records else "the registry has all schemas")
+        if subjects := sorted({version.subject for version in merge.displaced}):
+            self.notes.append(f"schemas of {join_limited(subjects)} get other ids: restart the clients that have used them")
+
+    def _note_missing_schemas(self, planned: Sequence[Target]) -> None:
+        """Name the topics that cannot be read without the source's schemas, which this restore leaves out."""
+        if not self._lacks_schemas():
+            return
+        remedy = "restore that topic under its own name" if SCHEMAS in self.backup.topics else "the backup lacks that topic"
+        if SCHEMAS in self.backup.topics and (topics := unreadable_topics(self._admin, self._catalogue, planned)):
+            message = f"the records of {join_limited(topics)} cannot be read without the source's {SCHEMAS}; {remedy}"
+            self._losses.append(Omission("schemas", message, is_loss=True))
+        else:
             self.notes.append(f"without the source's {SCHEMAS}, the ids in records may be given to other schemas; {remedy}")
 
     def _note_outdated_topics(self, names: Mapping[str, str]) -> None:
@@ -205,7 +236,7 @@ class Restoration:
             if reason := self._catalogue.shortfall(topic, number, end):
                 raise DamagedFile(reason)
         if self._with_later_records or (state.is_deleted and self._choice.generation is None):
-            return topic, []
+            return self._without_erased(topic, state)
         selected = generations.in_state(self._catalogue.folder(topic.name), topic, state)
         omissions = []
         if any(copy.since_ms > state.time_ms and copy.records < copy.next for copy in selected.partitions.values()):
@@ -214,7 +245,17 @@ class Restoration:
         if self._choice.generation is None and any(topic.partitions[number].next > end for number, end in state.ends.items()):
             message = f"{topic.name}: the restore continues with generation {self._number}, without the records after it"
             omissions.append(Omission("note", message))
-        return selected, omissions
+        selected, erased = self._without_erased(selected, state)
+        return selected, [*omissions, *erased]
+
+    def _without_erased(self, topic: TopicCopy, state: TopicState) -> tuple[TopicCopy, list[Omission]]:
+        """Return a topic's copy without the records that clients had deleted, unless they are asked for, and a note."""
+        if self._choice.with_deleted:
+            return topic, []
+        rest = deletions.without_erased(self._catalogue.folder(topic.name), topic, state.erased)
+        count = topic.records - rest.records
+        message = f"{topic.name}: not restored without --with-deleted: {counted(count, 'record')} that the cluster had deleted"
+        return rest, [Omission("erased records", message)] if count else []
 
     def plan(self) -> list[Target]:
         """Check the restore without writing anything, and return the plan for each topic.
@@ -222,14 +263,21 @@ class Restoration:
         Raises AdminError if it would be refused.
         """
         if self.backup.finished_ms is None:
-            self.notes.append("the backup is not complete: no run of `quorumlog backup create DIRECTORY` has succeeded")
+            message = "the backup is not complete: no run of `quorumlog backup create DIRECTORY` has succeeded"
+            self._losses.append(Omission("records", message, is_loss=True))
         names = self._names()
+        has_schemas = SCHEMAS in names.values()
+        if self._merges_schemas(names):
+            del names[SCHEMAS]
+            self._plan_merge()
         self._check_existing_topics(names)
         self._note_limits(names)
         self._note_outdated_topics(names)
         groups = [group for group, topics in sorted(self.backup.groups.items()) if not names.keys().isdisjoint(topics)]
         self._plan_settings(list(names.values()), groups)
         planned = [self._plan_topic(old, new) for old, new in names.items()]
+        if not has_schemas:
+            self._note_missing_schemas(planned)
         if self._choice.groups:
             self._note_active_groups(planned, groups)
             self._subscriptions, notes = plan_subscriptions(self._admin, self._settings.subscriptions, names)
@@ -240,7 +288,10 @@ class Restoration:
             self.notes.append(f"not restored without --rules: {acls}, {quotas}")
         if self._choice.rules:
             self.notes += plan_acls(self.backup, self._admin, names).sentences()
-        self.left_out[CLUSTER] = [*(Omission("note", note) for note in self.notes), *self._lacking()]
+        else:
+            denials = missing_denials(self.backup, self._admin, names)
+            self._losses += (Omission("denials", denial, is_loss=True) for denial in denials)
+        self.left_out[CLUSTER] = [*(Omission("note", note) for note in self.notes), *self._losses, *self._lacking()]
         self.notes = [omission.message for omissions in self.left_out.values() for omission in omissions]
         return planned
 
@@ -323,7 +374,14 @@ class Restoration:
             exact_number = None if begun.get("with_later_records") else begun.get("generation")
             if self._choice.generation not in (None, exact_number):
                 raise AdminError(f"topic {new!r} was restored from another generation. Delete it, or use --rename or --prefix")
+        unread = {number: copy.unread for number, copy in source.partitions.items()}
         source, omissions = self._selected_records(source, until_ms)
+        omissions += (
+            deletions.unread_omission(old, number, range(*offsets))
+            for number, copy in source.partitions.items()
+            for offsets in unread[number]
+            if offsets[0] < copy.next
+        )
         counts = {
             number: partition.records if until_ms is None else files.count_before(folder, partition, until_ms)
             for number, partition in sorted(source.partitions.items())
@@ -339,7 +397,7 @@ class Restoration:
         target = Target(source, topic, counts, until_ms, begun, exists=new in self._cluster.topics)
         if begun is not None:
             _check_continues(target, begun)
-        self.left_out[old] = [*omissions, *self._lacking_records(target), *self._lacking_values(target)]
+        self.left_out[old] = list(dict.fromkeys([*omissions, *self._lacking_records(target), *self._lacking_values(target)]))
         if begun is None or begun["stage"] == COPYING:
             target.topic = self._as_it_exists(target) if target.exists else self._with_inherited(target)
             self._keep_records(target)
@@ -521,7 +579,13 @@ class Restoration:
         return ". ".join([*advice, "To keep both topics, give the restored one another name with --rename or --prefix"])
 
     def run(self, planned: Sequence[Target]) -> None:
-        """Restore the planned topics and the other selected state. Raises AdminError; another run then continues the work."""
+        """Restore the planned topics and the other selected state.
+
+        Raises ConsentNeeded before it writes if there are `losses`. After another AdminError, another run continues the work.
+        """
+        require_consent(self.losses, is_given=self._choice.allows_loss, outcome=NOT_RESTORED)
+        if self._schema_records:
+            append_to_registry(self._admin, self._schema_records)
         with self._progress.writable(self._states, self._observer.notify) as document:
             job = Job(
                 admin=self._admin,

@@ -7,8 +7,8 @@ from typing import Any
 from quorumlog.admin.acls import Acl, Operation, PatternType, Permission, ResourceType
 from quorumlog.admin.client import Admin
 from quorumlog.admin.diagnosis.access import read_policy
-from quorumlog.admin.errors import AdminError
-from quorumlog.security.acl_copies import AclCopy, denials_first, placeholder, plan_copy
+from quorumlog.admin.errors import AdminError, if_offered
+from quorumlog.security.acl_copies import AclCopy, denials_first, description, placeholder, plan_copy
 from quorumlog.security.authorizer import AclIndex
 from quorumlog.wire.codes import ErrorCode
 
@@ -70,10 +70,29 @@ def plan_acls(backup: Backup, admin: Admin, new_names: Mapping[str, str]) -> Acl
         before = set(index.for_resource(ResourceType.TOPIC, old))
         after = set(index.for_resource(ResourceType.TOPIC, new))
         denials = [acl for acl in before - after if acl.permission is Permission.DENY]
-        acls.update(replace(denial, pattern_type=PatternType.LITERAL, resource_name=new) for denial in denials)
+        acls.update(_on_topic(denial, new) for denial in denials)
         if is_open and before and not after and not denials:
             acls.add(placeholder((ResourceType.TOPIC, PatternType.LITERAL, new)))
     return plan_copy(acls, is_open=is_open)
+
+
+def missing_denials(backup: Backup, admin: Admin, new_names: Mapping[str, str]) -> list[str]:
+    """Return a sentence for each denial of the restored topics that the cluster lacks, or does not show. Raises AdminError."""
+    saved = AclIndex({acl for acl in map(_acl, backup.acls) if acl.permission is Permission.DENY})
+    denials = {new: list(saved.for_resource(ResourceType.TOPIC, old)) for old, new in new_names.items()}
+    if not any(denials.values()):
+        return []
+    present = AclIndex(set(if_offered(admin.acls.describe) or ()))
+    missing = set()
+    for topic, of_topic in denials.items():
+        kept = {_on_topic(acl, topic) for acl in present.for_resource(ResourceType.TOPIC, topic)}
+        missing |= {denial for denial in of_topic if _on_topic(denial, topic) not in kept}
+    return [f"the {description(denial)} is not restored without --rules" for denial in sorted(missing)]
+
+
+def _on_topic(acl: Acl, topic: str) -> Acl:
+    """Return an ACL with the same effect on this topic alone."""
+    return replace(acl, pattern_type=PatternType.LITERAL, resource_name=topic)
 
 
 def restore_acls(backup: Backup, admin: Admin, new_names: Mapping[str, str] | None = None) -> list[str]:

@@ -5,11 +5,14 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.configs import Resource
+from quorumlog.admin.configs import ALL_BROKERS, Kind, Resource
 from quorumlog.admin.errors import Refused, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.units import age, size_text
 from quorumlog.admin.wording import amount, counted
+from quorumlog.metadata.features.compaction import MIN_COMPACTION_LAG
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
+from quorumlog.metadata.features.tiering import REMOTE_ENABLE
 from quorumlog.wire.ids import TopicPartition
 
 from .groups import read_logs
@@ -18,6 +21,44 @@ Values = Mapping[str, str | None]  # of settings; None if the value is not known
 
 MIN_IN_SYNC = "min.insync.replicas"
 UNCLEAN = "unclean.leader.election.enable"
+KEPT_BY_COMPACTION = {"delete.retention.ms": "tombstones", MIN_COMPACTION_LAG: "the earlier records of a key"}
+# The settings of brokers that can put records at risk, each with the setting of topics whose default it is.
+RISKY_DEFAULTS = {
+    "log.retention.ms": "retention.ms",
+    "log.retention.bytes": "retention.bytes",
+    "log.cleanup.policy": "cleanup.policy",
+    UNCLEAN: UNCLEAN,
+}
+RISKY_SETTINGS = {*RISKY_DEFAULTS.values(), *KEPT_BY_COMPACTION, MIN_IN_SYNC, REMOTE_ENABLE, FINISHED_RETENTION}
+SPLIT_KEYS = "The topic is compacted. The last record of a key stays in its old partition, even if the key is deleted."
+
+
+def of_alteration(admin: Admin, resource: Resource, changes: Values) -> list[str]:
+    """Return warnings about what changed settings of a topic or of brokers would delete or put at risk.
+
+    In `changes`, None resets a setting. Raises AdminError.
+    """
+    risky = {Kind.TOPIC: RISKY_SETTINGS, Kind.BROKER: set(RISKY_DEFAULTS)}.get(resource.kind, set())
+    changes = {name: value for name, value in changes.items() if name in risky}
+    if not changes:
+        return []
+    try:
+        if resource.kind is Kind.BROKER:
+            return _of_defaults(admin, resource, changes)
+        return of_settings(admin, admin.topics.describe(resource.name), *before_and_after(admin, resource.name, changes))
+    except Refused as error:  # the user may change settings, but not see them
+        return [f"Whether the change of {', '.join(changes)} deletes records is not known: {error}"]
+
+
+def _of_defaults(admin: Admin, resource: Resource, changes: Values) -> list[str]:
+    """Return warnings about changed settings of brokers, which apply to each topic without its own."""
+    broker = Resource.broker(min(admin.metadata(()).brokers)) if resource == ALL_BROKERS else resource
+    entries = {name: entry for name, entry in admin.configs.documented(broker).items() if name in RISKY_DEFAULTS}
+    old = {RISKY_DEFAULTS[name]: entry.setting.value for name, entry in entries.items()}
+    inherited = {name: entry.inherited for name, entry in entries.items()}
+    new = old | {RISKY_DEFAULTS[name]: inherited.get(name) if value is None else value for name, value in changes.items()}
+    warnings = [*_of_age_limit(old, new), *_of_other_settings(0, old, new)]
+    return ["This changes all topics that have no such setting of their own.", *warnings] if warnings else []
 
 
 def before_and_after(admin: Admin, topic: str, changes: Values) -> tuple[Values, Values]:
@@ -42,24 +83,42 @@ def of_settings(admin: Admin, topic: Topic, old: Values, new: Values) -> list[st
 
     `old` and `new` have all settings of the topic. Raises AdminError.
     """
-    unknown = [name for name, value in new.items() if value is None and old.get(name) is not None]
-    warnings = [f"The cluster does not report its value of {name}, so the effect is not known." for name in unknown]
+    warnings = _of_age_limit(old, new)
     limit_ms = _tightened_limit(old, new, "retention.ms")
     if limit_ms is not None:
         counts = _counts_older_than(admin, topic, round(1000 * time.time()) - limit_ms)
-        warnings.append(
-            f"Records are deleted when they are older than {age(limit_ms / 1000)}. "
-            f"{amount(sum(counts.values()), 'record is', 'records are')} that old now."
-        )
+        warnings[-1] += f" {amount(sum(counts.values()), 'record is', 'records are')} that old now."
         if unread_count := len(topic.partitions) - len(counts):
             warnings.append(f"That number omits {counted(unread_count, 'partition')} that cannot be read now.")
+    return [*warnings, *_of_other_settings(topic.replication_factor, old, new)]
+
+
+def _of_age_limit(old: Values, new: Values) -> list[str]:
+    """Return a list with a warning if records would be deleted at a lower age, and otherwise an empty one."""
+    limit_ms = _tightened_limit(old, new, "retention.ms")
+    return [] if limit_ms is None else [f"Records are deleted when they are older than {age(limit_ms / 1000)}."]
+
+
+def _of_other_settings(replicas: int, old: Values, new: Values) -> Iterator[str]:
+    """Yield a warning for each change that deletes or endangers records by other means than their age."""
+    for name, value in new.items():
+        if value is None and old.get(name) is not None:
+            yield f"The cluster does not report its value of {name}, so the effect is not known."
     limit = _tightened_limit(old, new, "retention.bytes")
     if limit is not None:
-        warnings.append(f"The oldest records of a partition are deleted while it is larger than {size_text(limit)}.")
-    if _has_policy(new, "compact") and not _has_policy(old, "compact"):
-        warnings.append("Compaction deletes all but the last record of each key. Records without a key are refused.")
-    old_warnings = set(_safety_warnings(topic.replication_factor, old))
-    return warnings + [warning for warning in _safety_warnings(topic.replication_factor, new) if warning not in old_warnings]
+        yield f"The oldest records of a partition are deleted while it is larger than {size_text(limit)}."
+    if is_compacted(new) and not is_compacted(old):
+        yield "Compaction deletes all but the last record of each key. Records without a key are refused."
+    for name, kept in KEPT_BY_COMPACTION.items() if is_compacted(old) and is_compacted(new) else ():
+        before, after = _number(old, name), _number(new, name)
+        if before is not None and after is not None and after < before:
+            yield f"With a lower {name}, compaction deletes {kept} sooner."
+    if old.get(REMOTE_ENABLE) == "true" and new.get(REMOTE_ENABLE) == "false":
+        yield "The records in the object store are deleted."
+    if old.get(FINISHED_RETENTION) == "-1" != new.get(FINISHED_RETENTION):
+        yield "Finished jobs are deleted when they are older than 14 days."
+    old_warnings = set(_safety_warnings(replicas, old))
+    yield from (warning for warning in _safety_warnings(replicas, new) if warning not in old_warnings)
 
 
 def of_creation(replication_factor: int | None, settings: Values) -> list[str]:
@@ -74,11 +133,7 @@ def of_more_partitions(settings: Values) -> list[str]:
         "Afterwards, a key may belong to another partition. Consumers may then read its new records before its old ones.",
         "The number of partitions cannot be reduced again.",
     ]
-    if _has_policy(settings, "compact"):
-        warnings.append(
-            "The topic is compacted. The last record of a key stays in its old partition, even if the key is deleted."
-        )
-    return warnings + of_deduplication(settings)
+    return warnings + [SPLIT_KEYS] * is_compacted(settings) + of_deduplication(settings)
 
 
 def of_deduplication(settings: Values) -> list[str]:
@@ -112,6 +167,10 @@ def _counts_older_than(admin: Admin, topic: Topic, time_ms: int) -> dict[TopicPa
         partition: max(0, (logs.ends[partition] if first is None else first) - logs.starts[partition])
         for partition, first in first_kept.items()
     }
+
+
+def is_compacted(settings: Values) -> bool:
+    return _has_policy(settings, "compact")
 
 
 def _has_policy(settings: Values, policy: str) -> bool:

@@ -6,7 +6,7 @@ Change here: the preview, the two steps, the check.
 """
 
 from .order import Late, Order, check_order
-from .plan import Plan, plan_growth
+from .plan import Plan, growth_losses, has_keys, plan_growth
 from .readers import Waiting, waiting_groups
 from .steps import Step, begin_growth, finish_growth, read_steps
 
@@ -19,6 +19,8 @@ __all__ = [
     "begin_growth",
     "check_order",
     "finish_growth",
+    "growth_losses",
+    "has_keys",
     "plan_growth",
     "read_steps",
     "waiting_groups",

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.diagnosis.consequences import of_deduplication
+from quorumlog.admin.diagnosis.consequences import SPLIT_KEYS, is_compacted, of_deduplication
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
 from quorumlog.admin.records.placement import MATCHING_FRACTION_MIN, ODDS
@@ -60,6 +60,19 @@ def plan_growth(admin: Admin, topic: str, count: int, *, any_partitioner: bool =
     partitioner, partitioner_warnings = _partitioner(admin, topic, steps, may_be_unknown=any_partitioner or is_begun)
     warnings = [*partitioner_warnings, *_setting_warnings(admin.configs.of_topic(topic)), *ALWAYS]
     return Plan(topic, step.before, count, is_begun, partitioner, PRODUCERS, waiting_groups(admin, topic, steps), warnings)
+
+
+def has_keys(admin: Admin, topic: str) -> bool:
+    """Return whether the latest records of a topic have keys, whose order a growth could break. Raises AdminError."""
+    described = admin.topics.describe(topic)
+    return bool(admin.topics.record_count(described) and _last_keys(admin, topic, len(described.partitions), {}))
+
+
+def growth_losses(admin: Admin, topic: str) -> list[str]:
+    """Return what more partitions would break for good: the state in a compacted topic that has records. Raises AdminError."""
+    if is_compacted(admin.configs.of_topic(topic)) and admin.topics.record_count(admin.topics.describe(topic)):
+        return [f"{SPLIT_KEYS} Instead, produce its records to a new topic that has more partitions."]
+    return []
 
 
 def _partitioner(admin: Admin, topic: str, steps: Sequence[Step], *, may_be_unknown: bool) -> tuple[str | None, list[str]]:

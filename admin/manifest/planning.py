@@ -13,7 +13,7 @@ from quorumlog.admin.transport import in_parallel
 from .comparison import compare
 from .model import Manifest
 from .requests import validate
-from .risks import risks_of
+from .risks import assessed
 from .state import read_state
 from .steps import ACL, DELETE, Step
 from .subjects import compare_schemas
@@ -38,7 +38,7 @@ def plan(target: Target, manifest: Manifest) -> list[Step]:
     It needs only permissions to describe. Raises AdminError.
     """
     state = read_state(target.admin, manifest)
-    steps = in_parallel(lambda step: replace(step, risks=risks_of(target.admin, step, state)), compare(manifest, state))
+    steps = in_parallel(lambda step: assessed(target.admin, step, state), compare(manifest, state))
     if manifest.schemas or manifest.claims_in("schemas").patterns:
         steps += compare_schemas(target.registry(), manifest)
     # ACLs come last, because they can take permissions from this client.

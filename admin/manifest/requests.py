@@ -12,7 +12,7 @@ from quorumlog.admin.acls import NOT_PERMITTED, Operation
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, NotFound, Refused
-from quorumlog.admin.permissions import check_topics
+from quorumlog.admin.permissions import check_topics, has_cluster_permission
 from quorumlog.admin.queue_creation import check_group_settings
 from quorumlog.admin.retry import poll
 from quorumlog.admin.schemas.checking import NEW, Outcome
@@ -22,8 +22,7 @@ from quorumlog.admin.schemas.importing import register
 from quorumlog.admin.schemas.levels import INHERITED, change_level
 from quorumlog.admin.schemas.registry import Refusal, Registry
 from quorumlog.admin.topics import METADATA_LAG_S
-from quorumlog.wire.acls import is_unauthorized
-from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.codes import ErrorCode
 
 from .model import DeclaredQueue, QueueOptions
 from .steps import (
@@ -75,7 +74,7 @@ def validate(admin: Admin, step: Step) -> None:
                 group = Resource.group(name)
                 admin.configs.alter(group, dict.fromkeys(admin.configs.describe(group)), validate_only=True)
         case ChangeAcl():  # there is no request that only validates an ACL
-            if not _has_cluster_permission(admin, Operation.ALTER):
+            if not has_cluster_permission(admin, Operation.ALTER):
                 raise Refused(ErrorCode.cluster_authorization_failed, NOT_PERMITTED)
         case SetReplicas() | SetCompatibility() | RegisterSchema() | DeleteSubject():
             pass  # the comparison has checked them
@@ -136,14 +135,8 @@ def _create_queue(admin: Admin, name: str, queue: DeclaredQueue, *, validate_onl
 
 
 def _check_deletion(admin: Admin, topics: list[str]) -> None:
-    if topics and not _has_cluster_permission(admin, Operation.DELETE):
+    if topics and not has_cluster_permission(admin, Operation.DELETE):
         check_topics(admin, topics, Operation.DELETE)
-
-
-def _has_cluster_permission(admin: Admin, operation: Operation) -> bool:
-    """Return whether the user may perform an operation on the cluster resource, or the cluster does not say."""
-    response = admin.transport.request(ApiKey.DESCRIBE_CLUSTER, {"include_cluster_authorized_operations": True})
-    return not is_unauthorized(response.cluster_authorized_operations, operation)
 
 
 @contextmanager

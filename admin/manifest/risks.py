@@ -1,25 +1,29 @@
 """Finds out what a step would discard or endanger, so that it needs a confirmation. It changes nothing."""
 
-from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from quorumlog.admin.acls import WILDCARD, Acl, PatternType, Permission
 from quorumlog.admin.client import Admin
-from quorumlog.admin.diagnosis.consequences import Values, of_more_partitions, of_settings
+from quorumlog.admin.diagnosis.consequences import SPLIT_KEYS, is_compacted, of_more_partitions, of_settings
 from quorumlog.admin.errors import partly
 from quorumlog.admin.wording import amount
 from quorumlog.metadata.access.acls import applies_to
-from quorumlog.metadata.features.compaction import MIN_COMPACTION_LAG
-from quorumlog.metadata.features.shares import FINISHED_RETENTION
 
 from .state import ClusterState, TopicState
 from .steps import CREATE, AddPartitions, AlterSettings, ChangeAcl, DeleteQueue, DeleteTopic, Step
 
-TIERED = "remote.storage.enable"
-KEPT_BY_COMPACTION = {"delete.retention.ms": "tombstones", MIN_COMPACTION_LAG: "the earlier records of a key"}
+
+def assessed(admin: Admin, step: Step, state: ClusterState) -> Step:
+    """Return a step with its risks, or with a refusal if no confirmation could make its result right. Raises AdminError."""
+    risks = _risks_of(admin, step, state)
+    if risks and isinstance(step.request, AddPartitions) and is_compacted(state.topics[step.name].values):
+        remedy = f"To accept that, run `quorumlog topics grow {step.name} {step.request.count} --allow-loss`"
+        return replace(step, refusal=f"{SPLIT_KEYS} {remedy}")
+    return replace(step, risks=risks)
 
 
-def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
-    """Return a sentence for each risk of a step. Raises AdminError."""
+def _risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
+    """Return a sentence for each risk of a step."""
     if isinstance(step.request, ChangeAcl):
         return _lost_access(step.request.acl, state) if step.action == CREATE else []
     topic = state.topics.get(step.name)
@@ -29,7 +33,7 @@ def risks_of(admin: Admin, step: Step, state: ClusterState) -> list[str]:
         case AlterSettings(of_topic=changes):
             changed = {name: topic.fallbacks.get(name) if value is None else value for name, value in changes.items()}
             new = {**topic.values, **changed}
-            return [*of_settings(admin, topic.metadata, topic.values, new), *_other_discards(topic.values, new)]
+            return of_settings(admin, topic.metadata, topic.values, new)
         case AddPartitions(count=count) if _record_count(admin, topic) != 0:
             in_order = f"quorumlog topics grow {step.name} {count} --keep-order"
             is_multiple = count % len(topic.metadata.partitions) == 0
@@ -61,19 +65,6 @@ def _covers(existing: Acl, new: Acl) -> bool:
     if existing.resource_type is not new.resource_type or (is_for_one_name and new.pattern_type is PatternType.PREFIXED):
         return False
     return applies_to(existing, new.resource_name)
-
-
-def _other_discards(old: Mapping[str, str], new: Values) -> Iterator[str]:
-    """Yield a sentence for each change that deletes records by other means than the retention or the policy."""
-    if old.get(TIERED) == "true" and new.get(TIERED) == "false":
-        yield "The records in the object store are deleted."
-    if old.get(FINISHED_RETENTION) == "-1" != new.get(FINISHED_RETENTION):
-        yield "Finished jobs are deleted when they are older than 14 days."
-    if "compact" in old.get("cleanup.policy", "") and "compact" in (new.get("cleanup.policy") or ""):
-        for name, kept in KEPT_BY_COMPACTION.items():
-            value = new.get(name)
-            if value is not None and int(value) < int(old[name]):
-                yield f"With a lower {name}, compaction deletes {kept} sooner."
 
 
 def _record_count(admin: Admin, topic: TopicState) -> int | None:

@@ -8,7 +8,7 @@ from typing import Any
 from quorumlog.admin.schemas.checking import BAD, NEW, UNCHANGED, Outcome, check, with_levels
 from quorumlog.admin.schemas.directory import Directory, SchemaFile, in_order
 from quorumlog.admin.schemas.earlier import of_registry, opinion_of
-from quorumlog.admin.schemas.importing import IMPORT
+from quorumlog.admin.schemas.importing import IMPORT, version_of
 from quorumlog.admin.schemas.registry import Refusal, Registry, each
 from quorumlog.admin.schemas.subjects import referring, request_body, schema_text
 from quorumlog.admin.wording import join_limited
@@ -34,15 +34,34 @@ def compare_schemas(registry: Registry, manifest: Manifest) -> list[Step]:
         if level_step := level_steps[subject]:  # first, because the new schema was checked with the new level
             steps.append(level_step)
         outcome = outcomes.get(subject)
-        if outcome is None or outcome.status == UNCHANGED:
-            continue
         body = latest[subject]
+        if outcome is None:
+            continue
+        if outcome.status == UNCHANGED:
+            steps += _return_to_earlier(registry, declared.file, declared.line, body)
+            continue
         is_new = body is None or outcome.status == NEW
         differences = [] if body is None else [Difference("schema", f"version {body['version']}", "a new version")]
         refusal = f"the schema is {outcome.status}: {problems_text(outcome)}" if outcome.status in BAD else None
         action = CREATE if is_new else CHANGE
         steps.append(Step(action, SCHEMA, subject, declared.line, RegisterSchema(declared.file), differences, refusal=refusal))
     return each([*steps, *_undeclared(registry, manifest)], partial(_refused_by_mode, registry))
+
+
+def _return_to_earlier(registry: Registry, file: SchemaFile, line: int | None, latest: Body | None) -> list[Step]:
+    """Return a list with a refused step if a registered schema is not its subject's latest, and otherwise an empty one.
+
+    A registry does not add a version for a schema that the subject has.
+    """
+    number = version_of(registry, file)
+    if latest is None or number is None or number == latest["version"]:
+        return []
+    refusal = (
+        f"the file has its version {number}, which cannot become the latest again. Declare the latest one, or delete each later "
+        f"one, as with `quorumlog schema delete {file.subject} --version {latest['version']}`"
+    )
+    difference = Difference("schema", f"version {latest['version']}", f"version {number}")
+    return [Step(CHANGE, SCHEMA, file.subject, line, RegisterSchema(file), [difference], refusal=refusal)]
 
 
 def _level_step(registry: Registry, manifest: Manifest, subject: str) -> Step | None:

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Change, Operation
-from quorumlog.admin.errors import InvalidInput, Unsupported, if_offered
+from quorumlog.admin.consent import ConsentNeeded, require_consent
+from quorumlog.admin.errors import AdminError, InvalidInput, Unsupported, if_offered
 from quorumlog.admin.mirrors.status import Copy
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.retry import poll
@@ -14,13 +15,13 @@ from quorumlog.admin.subscriptions.stored import visible_subscriptions
 from quorumlog.admin.waiting import STALLED_S, Stalled, Standstill
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import REPORT, TOPICS_ENDED
-from quorumlog.wire.pairs import FENCE
+from quorumlog.wire.pairs import FENCE, SOURCE_UNCOPIED
 from quorumlog.wire.reports import TransactionPart
 
 from .catching_up import POLL_S, Waiting, bulleted, obstacles, source_ends
 from .final_report import FinalMirrorReport, encode_report, stored_report
-from .one_writer import ClientGuard, FenceGuard, Guard, fencing, no_guard, pairing_of
-from .pairs import own_fence, wants_fence
+from .one_writer import ClientGuard, FenceGuard, Guard, fencing, no_guard, pairing_of, source_works
+from .pairs import ask_source, own_fence, read_watch, wants_fence
 from .replacing import dead_letter_topics
 from .status import ENDED, NEW_SOURCE_REMEDY, PAUSED, RUNNING, MirrorStatus, read_status, resource_of, selected, status_of
 from .transactions import doubtful_transactions, repeatable_transactions
@@ -49,11 +50,15 @@ def promote(
     observer: Observer = SILENT,
     is_rehearsal: bool = False,
     ignores_clients: bool = False,
+    allows_loss: bool = False,
 ) -> FinalMirrorReport:
     """End the mirror, or that of some topics, when it has everything and its records equal the source's.
 
     A standby fences its primary first. If the source cannot be fenced, its clients must have stopped, unless `ignores_clients`. A
-    rehearsal does neither. Raises Stalled if the lag has not fallen for `stalled_s`, and AdminError.
+    rehearsal does neither.
+
+    Raises ConsentNeeded if groups, schemas or denials would stay behind, Stalled if the lag has not fallen for `stalled_s`, and
+    AdminError.
     """
     status = _check_end(admin, name, topics)
     if status.state == ENDED:
@@ -66,16 +71,31 @@ def promote(
         # The primary refuses its clients from the fence on, so most of the work is done before it.
         if waiting.until_close().state != ENDED and verifies:
             _check_records(admin, name, topics, stalled_s, observer)
+        _refuse_uncopied(admin, status, allows_loss=allows_loss)
         with fencing(admin, status, observer):
             status = _catch_up_and_verify(waiting, FenceGuard(admin), verifies=verifies)
     else:
         guard = no_guard if is_rehearsal or ignores_clients else ClientGuard(admin)
         status = _catch_up_and_verify(waiting, guard, verifies=verifies)
+        _refuse_uncopied(admin, status, allows_loss=allows_loss or is_rehearsal)
     ending = replace(_ending(admin, status), fences_source=is_fencing)
     if status.state != ENDED:
         _end(admin, topics, ending)
     _wait_for_end(admin, name, topics, stalled_s)
     return ending
+
+
+def _refuse_uncopied(admin: Admin, status: MirrorStatus, *, allows_loss: bool) -> None:
+    """Raise ConsentNeeded if the topics of this status need groups, schemas or denials that the mirror leaves at the source."""
+    if allows_loss or status.state == ENDED:
+        return
+    try:
+        uncopied = admin.transport.persist(lambda: ask_source(admin, status.name, SOURCE_UNCOPIED, dict[str, list[str]])) or {}
+        losses = [sentence for sentence, topics in uncopied.items() if not status.topics.keys().isdisjoint(topics)]
+    except AdminError as error:
+        losses = [f"what stays behind cannot be checked now: {error}"]
+    outcome = f"mirror {status.name!r} was not promoted. `quorumlog mirror alter {status.name}` selects what it copies"
+    require_consent(losses, is_given=allows_loss, outcome=outcome)
 
 
 def _can_fence(admin: Admin, status: MirrorStatus, observer: Observer) -> bool:
@@ -112,6 +132,7 @@ def preview_promotion(
     observer: Observer = SILENT,
     is_rehearsal: bool = False,
     ignores_clients: bool = False,
+    allows_loss: bool = False,
 ) -> list[str]:
     """Make the checks of `promote` on what is copied, and return why it would wait. Raises AdminError."""
     status = _check_end(admin, name, topics)
@@ -120,6 +141,8 @@ def preview_promotion(
             observer.notify(note)
     if status.state == ENDED or is_rehearsal:
         return obstacles(status)
+    if not status.problems:
+        _refuse_uncopied(admin, status, allows_loss=allows_loss)
     if not topics and _can_fence(admin, status, observer):
         observer.notify("a promotion would fence the primary, and abort its open transactions")
         return obstacles(status)
@@ -169,7 +192,7 @@ def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: fl
 
 
 def preview_failover(admin: Admin, name: str, *, fences: bool | None = None) -> FinalMirrorReport:
-    """Return what `fail_over` would report now. Raises AdminError."""
+    """Return what `fail_over` would report now, if the source is lost or `fences` is given. Raises AdminError."""
     is_fencing = _will_fence(admin, read_status(admin, name), fences)
     requested_s = time.monotonic()
     report = _failover(admin, _between_cuts(admin, read_status(admin, name)), requested_s)
@@ -177,22 +200,41 @@ def preview_failover(admin: Admin, name: str, *, fences: bool | None = None) -> 
 
 
 def _will_fence(admin: Admin, status: MirrorStatus, fences: bool | None) -> bool:
-    """Return whether a failover fences the source. Unless the operator has chosen, a standby fences a primary that is lost.
-
-    A primary that works may have the real clients, as in a rehearsal. Raises InvalidInput if the choice is impossible.
-    """
+    """Return whether a failover fences the source. Raises InvalidInput if the operator's choice is impossible."""
     if fences and not status.is_standby:
         raise InvalidInput(f"only a standby can fence its source, and mirror {status.name!r} is none")
     if not status.is_standby or fences is not None:
         return bool(fences)
-    if status.state == ENDED or wants_fence(admin, status.name):  # also after an interrupted promotion
-        return wants_fence(admin, status.name)
-    return not poll(lambda: _source_works(admin, status), bool, timeout_s=SOURCE_SILENT_S, pause_s=POLL_S)
+    return status.state != ENDED or wants_fence(admin, status.name)
 
 
-def _source_works(admin: Admin, status: MirrorStatus) -> bool:
-    pairing = pairing_of(admin, status)
-    return pairing is not None and pairing.works
+def _refuse_two_writers(admin: Admin, name: str, *, fences: bool | None, allows_loss: bool) -> None:
+    """Raise InvalidInput if a failover would leave two clusters that accept records, unless it is a rehearsal.
+
+    A primary that works may have the real clients, so it is fenced only if the operator says so.
+    """
+    status = read_status(admin, name)
+    if fences is False or (fences is None and status.state == ENDED):
+        return
+    pairing = read_watch(admin, name).pairing  # from the time when the primary last responded
+    outcome = f"mirror {name!r} has not failed over"
+    if pairing is not None and pairing.why_no_fence and pairing.could_pair:
+        loss = f"the primary cannot be fenced, so it accepts records whenever it runs: {pairing.why_no_fence}"
+        require_consent([loss], is_given=allows_loss, outcome=outcome)
+    elif not status.is_standby or (pairing is not None and pairing.why_no_fence):
+        loss = "the source works, and cannot be fenced, so both clusters would accept records. `promote` loses none"
+        if not allows_loss and _keeps_working(admin, name):
+            raise ConsentNeeded([loss], outcome=f"{outcome}. For a test, give --rehearsal")
+    elif fences is None and not wants_fence(admin, name) and _keeps_working(admin, name):
+        raise InvalidInput(
+            f"{outcome}, because its primary works. To switch without a loss, run `quorumlog mirror promote {name}`. "
+            "Otherwise give --fence, or --rehearsal if the clients stay at the primary"
+        )
+
+
+def _keeps_working(admin: Admin, name: str) -> bool:
+    """Return whether a mirror's source works now, or does so again after the election of a controller."""
+    return poll(lambda: source_works(admin, name), bool, timeout_s=SOURCE_SILENT_S, pause_s=POLL_S)
 
 
 def _between_cuts(admin: Admin, status: MirrorStatus) -> MirrorStatus:
@@ -229,13 +271,15 @@ def fail_over(
     stalled_s: float | None = STALLED_S,
     on_report: Callable[[FinalMirrorReport], None] = lambda _: None,
     fences: bool | None = None,
+    allows_loss: bool = False,
 ) -> FinalMirrorReport:
     """End the mirror now, with what it has. It is paused first, so that nothing is copied after the report. Raises AdminError.
 
-    `on_report` gets the report before the mirror ends. `fences` says whether a standby fences its primary; by default it does
-    unless that works. A repeated call can change it.
+    `on_report` gets the report before the mirror ends. `fences` says whether a standby fences its primary, and is false in a
+    rehearsal. Without it, the source must be lost. A repeated call can change it.
     """
     is_fencing = _will_fence(admin, read_status(admin, name), fences)
+    _refuse_two_writers(admin, name, fences=fences, allows_loss=allows_loss)
     requested_s = time.monotonic()
     status = read_status(admin, name)
     if status.state != ENDED:

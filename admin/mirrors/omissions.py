@@ -6,6 +6,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import ALL_BROKERS, Resource
 from quorumlog.admin.diagnosis.access import read_policy
 from quorumlog.admin.errors import AdminError, InvalidInput, if_offered, if_permitted, partly
+from quorumlog.admin.permissions import has_cluster_permission
 from quorumlog.admin.subscriptions.stored import read_secrets, read_subscriptions
 from quorumlog.admin.wording import counted, join_limited
 from quorumlog.metadata.access.entries import Acl
@@ -21,7 +22,7 @@ from quorumlog.metadata.mirror_omissions import (
     unselected_groups,
 )
 from quorumlog.security.acl_copies import plan_copy, with_their_denials
-from quorumlog.wire.acls import EVERYBODY, Operation, PatternType, Permission, is_unauthorized
+from quorumlog.wire.acls import EVERYBODY, Operation, PatternType, Permission
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.regex import compiled
 
@@ -59,9 +60,7 @@ def _refused(source: Admin, names: Sequence[str]) -> list[str]:
 
 def omitted_groups(source: Admin, pattern: str | None) -> Iterator[str]:
     """Yield sentences about the groups that are not selected, or that the user at the source may not read. Raises AdminError."""
-    body = {"include_cluster_authorized_operations": True}
-    cluster = if_offered(lambda: source.transport.request(ApiKey.DESCRIBE_CLUSTER, body))
-    if cluster is not None and is_unauthorized(cluster.cluster_authorized_operations, Operation.DESCRIBE):
+    if not has_cluster_permission(source, Operation.DESCRIBE):
         yield HIDDEN_GROUPS
     try:
         groups = source.groups.all()

@@ -29,10 +29,18 @@ def no_guard(_status: MirrorStatus) -> list[str]:
 
 def pairing_of(admin: Admin, status: MirrorStatus) -> Pairing | None:
     """Ask a standby's primary now whether it works and can be fenced. Return None if this mirror cannot have a pair."""
-    if not status.is_standby:
-        return None
+    return _ask_pairing(admin, status.name) if status.is_standby else None
+
+
+def source_works(admin: Admin, name: str) -> bool:
+    """Ask the source of any mirror now, and return whether it responds and has a controller."""
+    pairing = _ask_pairing(admin, name)
+    return pairing is not None and pairing.works
+
+
+def _ask_pairing(admin: Admin, name: str) -> Pairing | None:
     try:
-        return ask_source(admin, status.name, SOURCE_PAIRING, Pairing)
+        return ask_source(admin, name, SOURCE_PAIRING, Pairing)
     except AdminError as error:
         if not error.is_retriable:
             raise

@@ -102,12 +102,6 @@ def read_watch(admin: Admin, name: str) -> SourceWatchReport:
     return msgspec.convert(reports[0], SourceWatchReport) if reports else SourceWatchReport()
 
 
-def why_no_fence(admin: Admin, name: str) -> str | None:
-    """Return why a standby could not fence its primary when that last responded, or None if no reason is known."""
-    pairing = read_watch(admin, name).pairing
-    return pairing.why_no_fence if pairing else None
-
-
 def wants_fence(admin: Admin, name: str) -> bool:
     """Return whether a standby fences its primary, or tries to."""
     return values_of(admin.configs.describe(resource_of(name), [FENCE])).get(FENCE, "").lower() == "true"

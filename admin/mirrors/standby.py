@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import AdminError, InvalidInput
 from quorumlog.admin.identity import read_identity
 from quorumlog.admin.left_behind import find
@@ -47,6 +48,10 @@ from .status import ENDED, PAUSED, RUNNING, MirrorStatus, mirror_names, resource
 from .tails import Tail
 
 EVERYTHING = ".*"
+NO_FENCE = (
+    "a failover could not fence the primary, so both clusters would accept records: "
+    "the user at the source needs DESCRIBE_CONFIGS and CLUSTER_ACTION on that cluster"
+)
 STRAGGLER = "group {group} has members in this fenced cluster, so it keeps its own offsets: move them to the primary"
 
 
@@ -60,6 +65,7 @@ class StandbyPlan:
     dropped_rules: Sequence[str]
     obstacles: Sequence[str]  # each with its remedy
     discards_takeover: bool = False  # nothing is set aside
+    may_fence: bool = True  # false if the source has fences, and its user may not set one
 
     @property
     def deletes(self) -> bool:
@@ -70,14 +76,15 @@ class StandbyPlan:
         """The topics that are deleted, or that lose records."""
         return [*self.mirror.changed, *self.dropped_topics]
 
-    def check(self, *, truncate: bool) -> None:
-        """Raise InvalidInput with all obstacles, if there are any."""
+    def check(self, *, truncate: bool, allows_loss: bool = False) -> None:
+        """Raise InvalidInput with all obstacles if there are any, and ConsentNeeded if a switch could leave two primaries."""
         obstacles = list(self.obstacles)
         if self.deletes and not truncate:
             obstacles.append("it would remove the listed data here: save what is not set aside, and give --truncate")
         if obstacles:
             message = "this cluster cannot become the standby; nothing was changed:"
             raise InvalidInput(message).with_details([f"- {obstacle}" for obstacle in obstacles])
+        require_consent([] if self.may_fence else [NO_FENCE], is_given=allows_loss)
 
 
 def plan_standby(
@@ -148,14 +155,26 @@ def plan_standby(
         with _noting_refusal(obstacles, "the histories cannot be compared"):
             ancestries = shared_ancestries(admin, source, local_topics, source_topics)
             obstacles += _wrong_source(ancestries, endangered, discards_takeover=discards_takeover)
-    return replace(plan, obstacles=[*obstacles, *_local_obstacles(admin, source, plan)])
+    return replace(plan, obstacles=[*obstacles, *_local_obstacles(admin, source, plan)], may_fence=_may_fence(source))
+
+
+def _may_fence(source: Admin) -> bool:
+    """Return whether the user at the source has the permissions for a fence. Other products than quorumlog have no fences."""
+    pairs = read_pairs(source)
+    return not source.features.is_quorumlog() if pairs is None else pairs.may_fence
 
 
 def make_standby(
-    admin: Admin, source: Admin, plan: StandbyPlan, *, truncate: bool = False, observer: Observer = SILENT
+    admin: Admin,
+    source: Admin,
+    plan: StandbyPlan,
+    *,
+    truncate: bool = False,
+    allows_loss: bool = False,
+    observer: Observer = SILENT,
 ) -> MirrorStatus:
     """Carry out the plan, and wait until the nodes copy everything. `truncate` allows its deletions. Raises AdminError."""
-    plan.check(truncate=truncate)
+    plan.check(truncate=truncate, allows_loss=allows_loss)
     planning.check_planned_source(source, plan.mirror)
     name = plan.mirror.name
     topics = {*plan.dropped_topics, *(planned.topic for planned in plan.mirror.topics)}

@@ -5,6 +5,7 @@ import time
 from collections.abc import Iterator, Mapping
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import AdminError, InvalidInput, if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.observer import SILENT, Observer
@@ -27,16 +28,28 @@ class SameTopic(InvalidInput):
 
 
 def copy_topic(
-    admin: Admin, topic: str, to_admin: Admin, target: str, *, start: Goal = EARLIEST, observer: Observer = SILENT
+    admin: Admin,
+    topic: str,
+    to_admin: Admin,
+    target: str,
+    *,
+    start: Goal = EARLIEST,
+    allows_loss: bool = False,
+    observer: Observer = SILENT,
 ) -> int:
-    """Copy the committed records that the topic has now, and return their number. A missing target is created like the topic."""
+    """Copy the committed records that the topic has now, and return their number. A missing target is created like the topic.
+
+    Unless it `allows_loss`, it raises ConsentNeeded: before the copy if delayed records wait, and after it if records may be
+    missing.
+    """
     source = admin.topics.describe(topic)
     if target == topic and to_admin.metadata(()).cluster_id == admin.metadata(()).cluster_id:
         raise SameTopic("TOPIC and TARGET are the same topic")
-    # Warn of delayed records that the copy will lack. A copy into an existing topic needs no permission to read settings.
+    # A copy into an existing topic needs no permission to read settings.
     settings = if_permitted(lambda: admin.configs.of_topic(topic))
     warning = settings and if_permitted(lambda: admin.delays.left_out(topic, settings))
     if warning:
+        require_consent([warning], is_given=allows_loss, outcome="nothing was copied")
         observer.notify(warning)
     is_compacted = settings is not None and "compact" in settings.get("cleanup.policy", "")
     may_be_compacted = is_compacted or settings is None
@@ -57,23 +70,31 @@ def copy_topic(
         for limit in _limits(admin, to_admin, target, may_be_compacted=may_be_compacted, is_used=any(ends.values())):
             observer.notify(limit)
         numberings.update((number, Numbering(end)) for number, end in ends.items())
-        for block in TopicReading(admin, topic, wanted, observer.notify).blocks():
+        reading = TopicReading(admin, topic, wanted, SILENT.notify)
+        for block in reading.blocks():
             numberings[block.partition].add(block.offsets)
             writing.write(with_translated_notes(block, translate))
             count += len(block)
             advance(len(block))
+    losses = [
+        f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read"
+        for partition, offsets in reading.deleted
+    ]
     has_gaps = count < sum(span.count for span in wanted.values())
     if settings and is_compacted and has_gaps:
         if 1000 * (time.time() - begun_at) > int(settings.get("delete.retention.ms", 0)):
-            observer.notify(
+            losses.append(
                 f"the copy took longer than the delete.retention.ms of {topic!r}, so {target!r} may have keys that were deleted: "
                 "raise that setting, and copy into a new topic"
             )
         if _may_have_grown(admin, topic, wanted):
-            observer.notify(
+            losses.append(
                 f"records written to {topic!r} during the copy may have replaced unread ones, so {target!r} may lack values and "
                 "deletions: stop the producers, and copy into a new topic"
             )
+    require_consent(losses, is_given=allows_loss, outcome=f"{counted(count, 'record')} copied, but the copy is not complete")
+    for loss in losses:
+        observer.notify(loss)
     return count
 
 

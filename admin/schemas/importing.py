@@ -49,6 +49,12 @@ def register(registry: Registry, found: Directory, outcomes: "Sequence[Outcome]"
     return rows
 
 
+def version_of(registry: Registry, file: SchemaFile) -> int | None:
+    """Return the number of the version that has the schema of a file, or None if the registry finds none."""
+    number: int | None = _version_and_id(registry, file.subject, _body(registry, file)).get("version")
+    return number
+
+
 def _body(registry: Registry, file: SchemaFile) -> dict[str, Any]:
     """Return the request body for a schema file, with references to the latest registered versions."""
     latest = {subject: registry.versions(subject)[-1] for subject in set(file.references.values())}

@@ -25,7 +25,7 @@ from quorumlog.metadata.growth import GROWTH
 from quorumlog.wire.batches import NO_PRODUCER
 from quorumlog.wire.ids import TopicPartition
 
-from .checks import CannotContinue, Overtaken, missed_deletions
+from .checks import CannotContinue, Overtaken
 from .groups import move_groups, obstacles, read_groups
 from .journal import Journal
 from .planning import ADD_PARTITIONS, APPEND, CREATE, Planner, TopicPlan
@@ -53,7 +53,14 @@ class WayBack:
     """
 
     def __init__(
-        self, admin: Admin, to_admin: Admin, topics: Sequence[str], observer: Observer = SILENT, *, is_preview: bool = False
+        self,
+        admin: Admin,
+        to_admin: Admin,
+        topics: Sequence[str],
+        observer: Observer = SILENT,
+        *,
+        is_preview: bool = False,
+        allows_loss: bool = False,
     ) -> None:
         self._admin = admin
         self._to_admin = to_admin
@@ -62,7 +69,7 @@ class WayBack:
         self._copied: Counter[str] = Counter()  # records, by topic
         self._producer_id = NO_PRODUCER
         self._journal = Journal(admin, is_read_only=is_preview)
-        self._planner = Planner(admin, to_admin, topics, self._journal, self._notify_once)
+        self._planner = Planner(admin, to_admin, topics, self._journal, self._notify_once, allows_loss=allows_loss)
 
     def __enter__(self) -> Self:
         return self
@@ -192,7 +199,7 @@ class WayBack:
         name = plan.source.name
         size_max = self._target_size_max(name)
         limit_ms = age_limit_ms(self._to_admin.configs.of_topic(name))
-        reading = TopicReading(self._admin, name, plan.wanted, self._observer.notify)
+        reading = TopicReading(self._admin, name, plan.wanted, SILENT.notify)
         record_ends: dict[int, int] = {}
         with self._observer.progress(name, plan.offsets) as advance:
             for blocks in _cycles(reading.blocks()):
@@ -216,10 +223,9 @@ class WayBack:
         self._journal.save(plan.partitions[number] for number in plan.wanted)
 
     def _require_no_deletions(self, plan: TopicPlan, reading: TopicReading) -> None:
-        """Raise CannotContinue if retention has overtaken the copy of a compacted partition that has records at the target."""
-        for partition, _ in reading.deleted:
-            if plan.tombstones_ms is not None and plan.partitions[partition.partition].head.end:
-                raise missed_deletions(partition)
+        """Check the offsets that retention has deleted during the copy, before later records are sent."""
+        for partition, offsets in reading.deleted:
+            self._planner.check_deleted(plan, partition, offsets)
 
     def _send_cycle(self, plan: TopicPlan, blocks: Sequence[Block], size_max: int) -> None:
         """Send one block to each of some partitions. The plan is saved first, so that a later run knows what may have arrived."""

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import InvalidInput, NotFound, partly
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.records.history import Diverged, StoredPosition, resume
@@ -49,13 +50,21 @@ class Planner:
     """Plans the passes of one run, and keeps the progress of each partition between them. Its methods raise AdminError."""
 
     def __init__(
-        self, admin: Admin, to_admin: Admin, patterns: Sequence[str], journal: Journal, notify: Callable[[str], None]
+        self,
+        admin: Admin,
+        to_admin: Admin,
+        patterns: Sequence[str],
+        journal: Journal,
+        notify: Callable[[str], None],
+        *,
+        allows_loss: bool,
     ) -> None:
         self._admin = admin
         self._to_admin = to_admin
         self._patterns = patterns
         self._journal = journal
         self._notify = notify
+        self._allows_loss = allows_loss
         self._known: dict[str, Progress] = {}  # by key
 
     def plan(self) -> list[TopicPlan]:
@@ -87,6 +96,19 @@ class Planner:
             offsets = range(head.position, end)
             if checks.has_removed_records(offsets, stored_batches(self._admin, partition, offsets)):
                 raise checks.missed_deletions(partition)
+
+    def check_deleted(self, plan: TopicPlan, partition: TopicPartition, offsets: range) -> None:
+        """Refuse to continue after deleted offsets, if the target has earlier records and would get a gap.
+
+        Raises CannotContinue for a compacted topic, whose tombstones may be missing, and otherwise ConsentNeeded.
+        """
+        if not plan.partitions[partition.partition].head.end:
+            return
+        if plan.tombstones_ms is not None:
+            raise checks.missed_deletions(partition)
+        loss = f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read"
+        require_consent([loss], is_given=self._allows_loss, outcome="the copy has stopped")
+        self._notify(loss)
 
     def _confirm_arrivals(self, partition: TopicPartition, progress: Progress, target_end: int) -> None:
         """Advance the progress to the target's end, after checking that the records up to there are the planned ones."""
@@ -180,10 +202,8 @@ class Planner:
         for number, head in changed.items():
             partition = TopicPartition(name, number)
             log = logs[partition]
-            if log.start > head.position and head.end:
-                if tombstones_ms is not None:
-                    raise checks.missed_deletions(partition)
-                self._notify(f"{partition}: the cluster deleted offsets {head.position} to {log.start - 1} before they were read")
+            if log.start > head.position:
+                self.check_deleted(plan, partition, range(head.position, log.start))
             if log.end > head.position:  # a new leader can report an earlier end
                 self.require_tombstones(plan, number, log.end)
                 plan.wanted[number] = Span(max(head.position, log.start), log.end)

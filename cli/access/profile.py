@@ -85,14 +85,13 @@ def set_profile(name: str, properties: tuple[tuple[str, str], ...], file: Path |
     merged = {key: _absolute(value) if key.endswith(".location") else value for key, value in merged.items() if value}
     read_security(merged)
     profiles.by_name[name] = merged
-    profiles.current = profiles.current or name
     profiles.save()
     click.echo(f"profile {name!r} is kept in {profiles.path}{' and in use' * (profiles.current == name)}")
 
 
 @profile.command(params=list(set_profile.params))
 def create(name: str, **given: Any) -> None:
-    """Create a profile. The first profile that you create becomes the default.
+    """Create a profile. Commands use it with --profile, or after `quorumlog profile use NAME`.
 
     A password on the command line would stay in the history of the shell: use --password.
 

@@ -45,7 +45,7 @@ def alter(
 ) -> None:
     """Change settings of topic NAME. Other settings do not change.
 
-    On a terminal, the command asks before a change that can delete or lose records.
+    A change that can delete or lose records needs a confirmation, which a script gives with --yes.
 
     \b
     quorumlog topics alter orders --set retention.ms=1d --delete segment.ms

@@ -226,7 +226,7 @@ def delete(name: str, if_exists: bool, dry_run: bool, yes: bool, admin: Admin) -
         warn_of_dependents(admin, topics=[name])
         if confirm_removal(f"topic {name!r} with {counted(count, 'record')}", dry_run=dry_run, yes=yes):
             admin.topics.delete(name)
-            say(f"deleted {name}")
+            say(f"deleted {name} with {counted(count, 'record')}")
     except AdminError as error:
         is_missing = isinstance(error, NotFound) or getattr(error, "code", None) is ErrorCode.unknown_topic_or_partition
         if not (if_exists and is_missing and admin.topics.find(name) is None):

@@ -1,4 +1,4 @@
-"""`quorumlog topics grow`: add partitions to a topic, optionally keeping the order of each key."""
+"""`quorumlog topics grow`: add partitions to a topic, and keep the order of each key."""
 
 import time
 from collections.abc import Sequence
@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 import click
 
 from quorumlog.admin import Admin, AdminError
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.units import age, duration_ms
 from quorumlog.admin.wording import counted, join_limited, utc_text
 from quorumlog.cli.names import TopicArgument
-from quorumlog.cli.options import admin_option, click_type_from, confirm, removal_options
+from quorumlog.cli.options import admin_option, allow_loss_option, click_type_from, confirm, removal_options
 from quorumlog.cli.output import output_option, print_data, print_result, say
 from quorumlog.cli.progress import TERMINAL, notify, progress
 
@@ -25,9 +26,10 @@ PRODUCERS_S = 330.0  # most clients refresh their metadata every five minutes
 @click.argument("name", cls=TopicArgument)
 @click.argument("count", type=click.IntRange(1, 2**31 - 1), required=False)
 @click.option(
-    "--keep-order",
-    is_flag=True,
-    help="Keep the order of each key: groups get a new partition only when they have read the earlier records of its keys.",
+    "--keep-order/--no-keep-order",
+    default=None,
+    help="Whether groups get a new partition only when they have read the earlier records of its keys.  "
+    "[default: if the records have keys]",
 )
 @click.option(
     "--wait-for-producers",
@@ -42,16 +44,18 @@ PRODUCERS_S = 330.0  # most clients refresh their metadata every five minutes
     is_flag=True,
     help="Change nothing: find records that have broken the order of their key since partitions were last added.",
 )
+@allow_loss_option("Add partitions to a compacted topic, although old values and deleted keys then stay.")
 @removal_options
 @admin_option
 @output_option
 def grow(
     name: str,
     count: int | None,
-    keep_order: bool,
+    keep_order: bool | None,
     wait_ms: int | None,
     any_partitioner: bool,
     check: bool,
+    allows_loss: bool,
     dry_run: bool,
     yes: bool,
     admin: Admin,
@@ -59,24 +63,37 @@ def grow(
 ) -> None:
     """Increase the number of partitions of topic NAME to COUNT, after a preview.
 
-    With --keep-order, COUNT must be a multiple of the present number. No group gets a new partition until the command has
-    finished. If it is interrupted, run it again. --check exits with status 1 if a producer has broken the order.
+    If the records have keys, their order is kept. COUNT must then be a multiple of the present number, and no group gets a new
+    partition until the command has finished. If it is interrupted, run it again. --check exits with status 1 if a producer has
+    broken the order. A compacted topic with records is refused.
 
     \b
-    quorumlog topics grow orders 12 --keep-order
+    quorumlog topics grow orders 12
     quorumlog topics grow orders --check
     """
     if check == (count is not None):
         raise click.UsageError("give either COUNT or --check")
-    if not keep_order and (wait_ms is not None or any_partitioner):
-        raise click.UsageError("--wait-for-producers and --any-partitioner need --keep-order")
+    if keep_order is False and (wait_ms is not None or any_partitioner):
+        raise click.UsageError("--wait-for-producers and --any-partitioner do not go with --no-keep-order")
     if count is None:
         _check(admin, name, output)
-    elif keep_order:
-        wait_s = PRODUCERS_S if wait_ms is None else wait_ms / 1000
-        _grow_in_order(admin, name, count, wait_s, any_partitioner=any_partitioner, dry_run=dry_run, yes=yes, output=output)
-    else:
+        return
+    from quorumlog.admin.growth import growth_losses, has_keys, plan_growth
+
+    losses = [] if keep_order else growth_losses(admin, name)
+    require_consent(losses, is_given=allows_loss)
+    try:
+        is_in_order = keep_order or (keep_order is None and not losses and has_keys(admin, name))
+        plan = plan_growth(admin, name, count, any_partitioner=any_partitioner) if is_in_order else None
+    except AdminError as error:
+        if keep_order is None and not error.is_retriable:
+            error.details = [*error.details, "If the order of each key does not matter, give --no-keep-order."]
+        raise
+    if plan is None:
         _grow(admin, name, count, dry_run=dry_run, yes=yes, output=output)
+    else:
+        wait_s = PRODUCERS_S if wait_ms is None else wait_ms / 1000
+        _grow_in_order(admin, plan, wait_s, dry_run=dry_run, yes=yes, output=output)
 
 
 def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, output: str) -> None:
@@ -92,16 +109,14 @@ def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, outp
     _conclude({"topic": name, "before": before, "after": count, "warnings": warnings}, is_done=not dry_run, output=output)
 
 
-def _grow_in_order(
-    admin: Admin, name: str, count: int, wait_s: float, *, any_partitioner: bool, dry_run: bool, yes: bool, output: str
-) -> None:
+def _grow_in_order(admin: Admin, plan: "Plan", wait_s: float, *, dry_run: bool, yes: bool, output: str) -> None:
     """Preview, confirm and add partitions while keeping each key's order: begin the growth, wait for producers, and finish it."""
-    from quorumlog.admin.growth import begin_growth, finish_growth, plan_growth
+    from quorumlog.admin.growth import begin_growth, finish_growth
 
-    plan = plan_growth(admin, name, count, any_partitioner=any_partitioner)
+    name = plan.topic
     if _is_confirmed(_preview(plan, wait_s), dry_run=dry_run, yes=yes, output=output):
         try:
-            begin_growth(admin, name, count)
+            begin_growth(admin, name, plan.after)
             _wait_for_producers(wait_s)
             finish_growth(admin, name)
         except BaseException:

@@ -171,8 +171,8 @@ def test_a_commit_behind_an_open_transaction_is_awaited_or_reported(tmp_path, mo
         with monkeypatch.context() as patch:
             patch.setattr(cutting, "OPEN_S", 0)
             patch.setattr(cutting, "CUT_S", 3600)
-            assert "hides committed records" in ask(cluster, f"backup create {tmp_path}").stderr
-        assert "in part" in ask(cluster, f"backup restore {tmp_path} --prefix new- --dry-run").stderr
+            assert "hides committed records" in ask(cluster, f"backup create {tmp_path}", status=1).stderr
+        assert "in part" in ask(cluster, f"backup restore {tmp_path} --prefix new- --dry-run", status=1).stderr
         wait = cutting._Attempt._readable_ends
 
         def commit_and_wait(*arguments):
@@ -258,7 +258,7 @@ def test_an_uncertain_cut_reports_its_cause_without_retrying(cluster, monkeypatc
 
 @pytest.mark.extended
 @pytest.mark.slow
-def test_a_read_that_outlasts_the_tombstones_ends_with_a_warning(cluster, tmp_path, monkeypatch):
+def test_a_read_that_outlasts_the_tombstones_fails(cluster, tmp_path, monkeypatch):
     """A backup warns about deleted keys if reading a compacted topic takes longer than its tombstones are retained.
 
     During each read from the start, a transaction marker leaves an offset gap that could have been a tombstone.
@@ -281,5 +281,5 @@ def test_a_read_that_outlasts_the_tombstones_ends_with_a_warning(cluster, tmp_pa
 
     update_price()
     monkeypatch.setattr(create.Creation, "_append", append_slowly)
-    assert "deleted keys" in ask(cluster, f"backup create {tmp_path} --topic prices").stderr
-    assert "deleted keys" in ask(cluster, f"backup restore {tmp_path} --prefix new- --dry-run").stderr
+    assert "deleted keys" in ask(cluster, f"backup create {tmp_path} --topic prices", status=1).stderr
+    assert "deleted keys" in ask(cluster, f"backup restore {tmp_path} --prefix new- --dry-run", status=1).stderr

@@ -60,8 +60,9 @@ def test_a_deleted_topic_comes_back_with_its_groups(cluster, admin, tmp_path):
     assert listed(tmp_path) == [2] and len(contents(tmp_path / "generations")) == 1
     assert "has no generation 1" in ask(cluster, f"backup restore {tmp_path} --generation 1", status=1).stderr
     preview = ask(cluster, f"backup restore {tmp_path} --generation 2 --dry-run")
-    assert "without --topic: orders" in preview.stderr and "orders" not in preview.stdout
-    assert "restored too: orders; --generation 2" in ask(cluster, f"backup restore {tmp_path}").stderr
+    assert "without --topic or --with-deleted: orders" in preview.stderr and "orders" not in preview.stdout
+    assert "orders" not in ask(cluster, f"backup restore {tmp_path} --dry-run").stdout
+    ask(cluster, f"backup restore {tmp_path} --with-deleted")
     assert values(cluster, "orders") == "abc"
     assert admin.groups.offsets("billing") == {ORDERS: 2}
     assert admin.shares.starts(["workers"])["workers"][ORDERS].offset == 1
@@ -92,7 +93,8 @@ def test_a_topic_that_is_deleted_after_it_was_read_does_not_fail_the_run(cluster
 
     with mock.patch.object(create, "take_cut", delete_and_cut):
         assert "deleted during the run" in ask(cluster, f"backup create {tmp_path}").stderr
-    assert "restored too: orders" in ask(cluster, f"backup restore {tmp_path}").stderr
+    assert "orders, which the cluster had deleted" in ask(cluster, f"backup restore {tmp_path}", status=1).stderr
+    ask(cluster, f"backup restore {tmp_path} --topic orders")
     assert values(cluster, "orders") == "abc"
 
 

@@ -97,8 +97,8 @@ def test_an_uncertain_cut_is_listed_as_complete_only_while_the_application_is_st
         with Consumer({"bootstrap.servers": cluster.bootstrap_servers, "group.id": "app"}) as member:
             member.subscribe([REPARTITION.topic])
             wait_until(lambda: member.poll(0.1) or member.assignment(), "the application runs")
-            ask(cluster, f"backup create {tmp_path}")
+            ask(cluster, f"backup create {tmp_path}", status=1)
         ask(cluster, f"backup create {tmp_path}")
         assert completeness(tmp_path) == [False, True]
-        output = ask(cluster, f"backup restore {tmp_path} --generation 1 --prefix new- --dry-run").output
+        output = ask(cluster, f"backup restore {tmp_path} --generation 1 --prefix new- --dry-run", status=1).output
         assert "the state of app may not match its offsets" in output

@@ -156,10 +156,10 @@ def test_a_compacted_topic_keeps_its_earlier_values(cluster: Cluster, admin: Adm
     def back_up(*texts: str, options: str = "") -> str:
         send(cluster, "prices", *texts)
         admin.logs.wait_for_compaction("prices", admin.logs.compact("prices"))
-        return ask(cluster, f"backup create {tmp_path} --topic prices {options}").stderr
+        return ask(cluster, f"backup create {tmp_path} --topic prices --allow-loss {options}").stderr  # no tombstone lasts
 
     def restored(name: str, options: str = "") -> str:
-        ask(cluster, f"backup restore {tmp_path} --rename prices={name} --set cleanup.policy=delete {options}")
+        ask(cluster, f"backup restore {tmp_path} --rename prices={name} --set cleanup.policy=delete --allow-loss {options}")
         return values(cluster, name)
 
     cluster.create_topic("prices", configs={"cleanup.policy": "compact", "delete.retention.ms": 0})
@@ -181,7 +181,7 @@ def test_a_compacted_topic_keeps_its_earlier_values(cluster: Cluster, admin: Adm
     back_up(options="--keep-earlier 0s")
     assert sum(path.stat().st_size for path in tmp_path.rglob("*.records")) == catalogue.load_topic("prices").size
     assert "reaches back only to" in ask(cluster, f"backup restore {tmp_path} --prefix x --until {first}", status=1).stderr
-    assert restored("part", f"--until {first} --allow-loss") == "b1"
+    assert restored("part", f"--until {first}") == "b1"
 
 
 def test_a_deletion_is_backed_up_after_a_run_whose_clock_was_ahead(cluster: Cluster, tmp_path: Path) -> None:
@@ -199,8 +199,8 @@ def test_a_deletion_is_backed_up_after_a_run_whose_clock_was_ahead(cluster: Clus
             admin.logs.wait_for_compaction("prices", admin.logs.compact("prices"))
     assert values(cluster, "prices") == "b2"
 
-    ask(cluster, f"backup create {tmp_path} --topic prices")
-    ask(cluster, f"backup restore {tmp_path} --rename prices=restored")
+    ask(cluster, f"backup create {tmp_path} --topic prices --allow-loss")  # no tombstone lasts
+    ask(cluster, f"backup restore {tmp_path} --rename prices=restored --allow-loss")
     assert values(cluster, "restored") == "b2"
 
 

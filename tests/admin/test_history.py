@@ -47,7 +47,7 @@ def test_a_position_waits_for_a_mirror_and_is_lost_in_its_failover(old, new):
     ahead = copied._replace(offset=2, epoch_offset=2)
     assert resume_outcome(new, topic, copied) == position_at(new, topic, 1) != copied
     assert resume_outcome(new, topic, ahead, timeout_s=0).is_retriable
-    run(new, "mirror", "failover", topic)
+    run(new, "mirror", "failover", topic, "--rehearsal")
     send(new, topic, "x", "y")
     assert resume_outcome(new, topic, copied) == position_at(new, topic, 1)
     for position in (ahead, copied.advanced(2)):

@@ -60,7 +60,7 @@ def settings_of_all_brokers_at_once(run: Run, cluster: Cluster) -> None:
         rows = json.loads(run("configs", "describe", "broker", *words, "--output", "json", *at).output)
         return next((row["value"] for row in rows if row["name"] == "log.retention.ms"), None)
 
-    assert run(*every, "--set", "log.retention.ms=604800000").exit_code == 0
+    assert run(*every, "--set", "log.retention.ms=604800000", "--yes").exit_code == 0
     assert value("--all-brokers") == value("2") == "604800000"
     refused = run(*every, "--set", "log.retention.ms=x")
     assert refused.exit_code == 1 and "log.retention.ms" in refused.output and value("--all-brokers") == "604800000"
@@ -223,7 +223,7 @@ def a_topic_is_copied(run: Run, cluster: Cluster) -> None:
     assert appended == {number: records + records[-4:] for number, records in origin.items()}
 
     assert run("copy", "first", "first", *at).exit_code == 2
-    succeed(run, "topics", "grow", "second", PARTITIONS + 1, "--yes", *at)
+    succeed(run, "topics", "grow", "second", PARTITIONS + 1, "--no-keep-order", *at)
     refused = run("copy", "first", "second", *at)
     assert refused.exit_code == 1 and "'second' has 3 partitions, and 'first' has 2" in refused.output
     for name in ("first", "second"):

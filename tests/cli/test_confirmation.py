@@ -179,11 +179,33 @@ def test_an_answer_or_yes_lets_the_command_continue(run: Run, cluster: Cluster) 
         assert "deleted new" in run("groups", "delete", "new", *options, *at, text=text).output
 
 
-def test_commands_without_a_terminal_keep_their_released_behaviour(run: Run, cluster: Cluster) -> None:
-    """Without a terminal or `--yes`, `groups reset` only previews, `acls delete` fails, and `users delete` proceeds."""
+@pytest.mark.parametrize(
+    ("words", "finding"),
+    [
+        ("topics alter orders --set retention.ms=1h", "older than 60 min"),
+        ("topics alter orders --set cleanup.policy=compact", "Compaction deletes"),
+        ("configs alter topic prices --set delete.retention.ms=1", "deletes tombstones sooner"),
+        ("configs alter broker --all-brokers --set log.retention.ms=1h", "all topics that have no such setting"),
+        ("configs alter broker 2 --set log.retention.bytes=1MiB", "larger than 1"),
+        ("groups reset billing --topic orders --to latest", "change the offsets"),
+        ("acls delete --user ann", "delete this ACL"),
+    ],
+)
+def test_a_script_must_accept_a_risk(run: Run, cluster: Cluster, words: str, finding: str) -> None:
+    before = state_of(cluster)
+    result = run(*words.split(), "-b", cluster.bootstrap_servers, text="y\n")
+    assert result.exit_code == 1 and "--yes accepts" in result.stderr and finding in result.stderr, result.output
+    assert state_of(cluster) == before
+
+
+def test_a_script_needs_no_option_for_a_harmless_change_or_a_named_deletion(run: Run, cluster: Cluster) -> None:
     before, at = state_of(cluster), ("-b", cluster.bootstrap_servers)
-    assert run("groups", "reset", "billing", "--topic", "orders", "--to", "latest", *at).exit_code == 0
-    assert run("acls", "delete", "--user", "ann", *at).exit_code == 1
+    assert run("topics", "create", "hour", "-p", 1, "--set", "retention.ms=1h", *at).exit_code == 0
+    assert run("topics", "alter", "hour", "--set", "retention.ms=2h", *at).exit_code == 0
+    assert run("topics", "alter", "hour", "--delete", "retention.ms", *at).exit_code == 0
+    assert run("topics", "delete", "hour", *at).stdout == "deleted hour with 0 records\n"
+    for change in ("--set=log.retention.ms=-1", "--delete=log.retention.ms"):
+        assert run("configs", "alter", "broker", "--all-brokers", change, *at).exit_code == 0
     assert run("users", "create", "bob", *at, text="secret\n").exit_code == 0
     assert run("users", "delete", "bob", *at).output == "user bob: deleted\n"
     assert state_of(cluster) == before

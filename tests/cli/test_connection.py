@@ -94,6 +94,8 @@ def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
     properties = ("bootstrap.servers=prod:9092", "security.protocol=SASL_PLAINTEXT", "sasl.username=alice")
     made = run("profile", "alter", "prod", *properties, "--password", text="secret\n")
     assert made.exit_code == 0 and "secret" not in made.output, made.output
+    assert choose("127.0.0.1:19092", are_given=False, source=None).addresses == "127.0.0.1:19092"
+    assert run("profile", "use", "prod").exit_code == 0
     implied = choose("127.0.0.1:19092", are_given=False, source=None)
     assert (implied.addresses, implied.security.password) == ("prod:9092", "secret")
     assert choose("other:9092", are_given=True, source=None).security == Security()

@@ -40,7 +40,8 @@ def test_a_copy_that_outlasts_tombstones_says_so(run, source):
     with Admin(source.bootstrap_servers, timeout_s=60) as admin:
         admin.logs.wait_for_compaction(topic, admin.logs.compact(topic))
     wait_until(lambda: len(read(source, topic)) == 2, "the compaction", timeout_s=90)
-    assert "may have keys that were deleted" in run("copy", topic, "slow", "-b", source.bootstrap_servers).stderr
+    result = run("copy", topic, "slow", "-b", source.bootstrap_servers)
+    assert result.exit_code == 1 and "may have keys that were deleted" in result.stderr
 
 
 @pytest.mark.extended
@@ -57,7 +58,8 @@ def test_a_copy_whose_tombstone_is_replaced_meanwhile_says_so(run, source, monke
     blocks = TopicReading.blocks
     with monkeypatch.context() as patch:
         patch.setattr(TopicReading, "blocks", blocks_after_compaction)
-        assert "may lack values and deletions" in run("copy", topic, "overtaken", "-b", source.bootstrap_servers).stderr
+        result = run("copy", topic, "overtaken", "-b", source.bootstrap_servers)
+    assert result.exit_code == 1 and "may lack values and deletions" in result.stderr
     remarks = run("copy", topic, "quiet", "-b", source.bootstrap_servers).stderr
     assert "if producers write meanwhile" in remarks and "may lack" not in remarks
 
@@ -70,3 +72,16 @@ def test_a_record_without_a_timestamp_gets_none(run, source):
     assert producer.flush(60) == 0
     assert run("copy", topic, "undated", "-b", source.bootstrap_servers).exit_code == 0
     assert [record.timestamp_ms for record in source.records("undated")] == [-1]
+
+
+def test_a_copy_fails_if_records_are_deleted_before_it_reads_them(run, source, monkeypatch):
+    def blocks_after_deletion(reading):
+        assert run("topics", "delete-records", topic, "--before", 1, "-b", source.bootstrap_servers).exit_code == 0
+        return blocks(reading)
+
+    topic = source.create_topic(partitions=1)
+    write(source, topic, [(b"ann", b"1"), (b"bob", b"1")])
+    blocks = TopicReading.blocks
+    monkeypatch.setattr(TopicReading, "blocks", blocks_after_deletion)
+    result = run("copy", topic, "shortened", "-b", source.bootstrap_servers)
+    assert result.exit_code == 1 and "1 record copied" in result.stderr and "deleted offsets 0 to 0" in result.stderr

@@ -123,13 +123,14 @@ def test_a_leader_whose_clock_jumps_delivers_nothing_early(cluster, admin):
     assert values(cluster, topic) == []
 
 
-@pytest.mark.extended
-def test_a_copy_warns_of_waiting_records_and_delays_none_again(cluster, admin, run):
+def test_a_copy_leaves_out_waiting_records_only_with_consent_and_delays_none_again(cluster, admin, run):
     topic = cluster.create_topic(partitions=1, configs={"quorumlog.delay.ignore.headers": "true"})
     send(cluster, topic, (b"from before", {"deliver-after-ms": HOUR}))
     admin.configs.alter(Resource.topic(topic), ENABLED | {"quorumlog.delay.ignore.headers": None})
     send(cluster, topic, (b"waits", {"deliver-after-ms": HOUR}))
-    copied = run("copy", topic, f"{topic}-copy", "--bootstrap-server", cluster.bootstrap_servers)
+    words = ("copy", topic, f"{topic}-copy", "--bootstrap-server", cluster.bootstrap_servers)
+    assert run(*words).exit_code == 1 and admin.topics.find(f"{topic}-copy") is None
+    copied = run(*words, "--allow-loss")
     assert "1 delayed record is left out" in copied.stderr
     assert values(cluster, f"{topic}-copy") == [b"from before"]
 

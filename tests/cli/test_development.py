@@ -191,6 +191,24 @@ def test_with_two_clusters_an_ambiguous_destructive_command_is_refused(must, run
     must("topics", "delete", "orders")
 
 
+def test_a_profile_in_use_beside_the_development_cluster_counts_as_two_clusters(must, run, port, monkeypatch, tmp_path):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    must(*UP, "--nodes", 1)
+    must("topics", "create", "orders")
+    with Cluster(1) as cluster:
+        cluster.create_topic("orders")
+        must("profile", "create", "prod", f"bootstrap.servers={cluster.bootstrap_servers}")
+        assert target() == f"127.0.0.1:{port}"
+        must("profile", "use", "prod")
+        assert f"using the profile prod at {cluster.bootstrap_servers}, not the development" in run("topics", "list").stderr
+        refused = run("topics", "delete", "orders", "--yes")
+        assert refused.exit_code == 2 and "--profile prod\n" in refused.stderr and cluster.topics() == ["orders"]
+        must("topics", "delete", "orders", "--profile", "prod")
+        assert cluster.topics() == []
+    must("profile", "alter", "prod", f"bootstrap.servers=localhost:{port}")  # the same cluster under two names
+    must("topics", "delete", "orders")
+
+
 @pytest.mark.extended
 def test_another_cluster_at_a_later_default_port_is_never_used(port):
     with Cluster(1, base_port=port + 51):

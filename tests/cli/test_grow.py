@@ -1,4 +1,4 @@
-"""Tests of `quorumlog topics grow --keep-order` with unmodified Kafka clients."""
+"""Tests of `quorumlog topics grow` with unmodified Kafka clients."""
 
 import json
 import time
@@ -130,7 +130,7 @@ def test_the_preview_names_partitioner_and_groups_and_changes_nothing(admin, gro
     plan = grow(topic, *IN_ORDER, "--dry-run", "--output", "json")
     assert (plan["partitioner"], plan["is_done"]) == ("crc32 (librdkafka)", False)
     assert plan["groups"] == [{"group": "behind", "members": 0, "partitions": [2, 3], "records": len(KEYS) - 3}]
-    assert "another partition" in grow(topic, 3, "--dry-run")
+    assert "another partition" in grow(topic, 3, "--no-keep-order", "--dry-run")
     assert (len(admin.topics.describe(topic).partitions), read_steps(admin, topic)) == (2, ())
 
 
@@ -140,6 +140,27 @@ def test_what_cannot_keep_the_order_is_refused(cluster, grow, topic):
     send(cluster, topic, b"by hand", partition=0)
     assert "--any-partitioner" in grow(topic, *IN_ORDER, status=1)
     assert "follow none" in grow(topic, *IN_ORDER, "--any-partitioner")
+
+
+def test_the_order_is_kept_by_default_if_the_records_have_keys(cluster, admin, grow, topic):
+    assert "give --no-keep-order" in grow(topic, 3, status=1)
+    grow(topic, 4, "--wait-for-producers", "0s")
+    assert sum(read_steps(admin, topic)[0].ends) == len(KEYS)
+    without_keys = cluster.create_topic(partitions=2)
+    send(cluster, without_keys, b"old", [None])
+    grow(without_keys, 3)
+    assert (len(admin.topics.describe(without_keys).partitions), read_steps(admin, without_keys)) == (3, ())
+
+
+def test_a_compacted_topic_with_records_grows_only_with_consent(cluster, admin, grow):
+    topic = cluster.create_topic(partitions=1, configs={"cleanup.policy": "compact"})
+    grow(topic, 2)
+    send(cluster, topic, b"old")
+    for words in ((), ("--yes",), ("--no-keep-order",), ("--dry-run",)):
+        assert "even if the key is deleted" in grow(topic, 4, *words, status=1)
+    assert len(admin.topics.describe(topic).partitions) == 2
+    grow(topic, 4, "--allow-loss")
+    assert len(admin.topics.describe(topic).partitions) == 4
 
 
 def test_an_interrupted_growth_is_continued(admin, grow, topic):

@@ -139,6 +139,26 @@ def test_more_partitions_need_a_confirmation_if_the_topic_has_records(scene):
     assert len(scene.admin.topics.describe("t").partitions) == 4
 
 
+def test_more_partitions_are_refused_for_a_compacted_topic_with_records(scene):
+    scene.apply("topics: {t: }")
+    produce_one(scene.cluster, "t")
+    scene.apply("topics: {t: {settings: {cleanup.policy: compact}}}", "--yes")
+    grown = "topics: {t: {partitions: 2, settings: {cleanup.policy: compact}}}"
+    assert "topics grow t 2 --allow-loss" in scene.apply(grown, "--yes", status=1)
+    assert len(scene.admin.topics.describe("t").partitions) == 1
+
+
+def test_a_return_to_an_earlier_schema_is_a_difference_and_is_refused(scene):
+    first, second = (json.dumps({"schemas": {"counts": {"text": json.dumps({"type": kind})}}}) for kind in ("int", "long"))
+    scene.apply(first)
+    scene.apply(second)
+    (change,) = scene.differences(first, 3)
+    assert "the file has its version 1" in change["refusal"]
+    assert "schema delete counts --version 2" in scene.apply(first, "--yes", status=1)
+    scene.command("schema", "delete", "counts", "--version", 2)
+    assert scene.differences(first, 0) == []
+
+
 def test_the_state_of_other_commands_stays(scene):
     scene.cluster.create_topic("t", configs={"leader.replication.throttled.replicas": "*", "segment.ms": 60_000})
     scene.apply("topics: {t: }")

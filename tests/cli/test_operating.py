@@ -44,7 +44,7 @@ def test_a_topic_is_changed_while_it_is_used(run: Run, cluster: Cluster) -> None
 
     assert run("topics", "create", "changed", "--partitions", 1, *at).exit_code == 0
     assert run("produce", "changed", *at, text="a\nb\nc").exit_code == 0
-    assert run("topics", "alter", "changed", "--config", "retention.ms=1000000", *at).exit_code == 0
+    assert run("topics", "alter", "changed", "--config", "retention.ms=1000000", "--yes", *at).exit_code == 0
     assert (
         run("configs", "alter", "topic", "changed", "--set", "segment.ms=60000", "--delete", "retention.ms", *at).exit_code == 0
     )

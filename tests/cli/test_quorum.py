@@ -98,7 +98,7 @@ def test_a_dead_voter_is_replaced_and_returns_as_a_learner(run: Run, cluster: Lo
     assert "node 1 is a voter already" in command("add", 1, "--yes", status=1)
     assert "node 4 is no voter" in command("remove", 4, "--yes", status=1)
     assert "there is no node 9" in command("add", 9, "--yes", "--timeout", 1, status=1)
-    assert "Aborted" in command("add", 4, status=1)
+    assert "--yes accepts" in command("add", 4, status=1)
     dead, up = (node_id for node_id, role in command.column("role").items() if role == "voter")
     cluster.kill(dead)
     assert "1 of 2 voters would be up" in command("remove", up, "--yes", status=1)

@@ -31,7 +31,14 @@ def test_each_missing_permission_is_named(run, tmp_path):
             return result.output
 
         said = ask("backup", "create", tmp_path / "mine", status=1)
-        for part in ("may not describe all topics", "has no users", "has no acls", "write: ", "TOPIC_AUTHORIZATION_FAILED"):
+        for part in (
+            "may not describe all topics",
+            "only the groups",
+            "has no users",
+            "has no acls",
+            "write: ",
+            "TOPIC_AUTHORIZATION_FAILED",
+        ):
             assert part in said
         assert "hidden" not in said
         ask("backup", "create", tmp_path / "mine", "--topic", "read", status=0)

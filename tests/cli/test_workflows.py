@@ -102,7 +102,7 @@ def test_compaction_keeps_the_last_value_of_each_key(run: Run, cluster: Cluster)
     assert sorted(json.loads(line)["value"] for line in left) == sorted(lines[-7:])
     described = run("topics", "describe", "last", *at).output
     assert "compacted" in described and "never" not in described
-    run("topics", "alter", "last", "--config", "cleanup.policy=delete", *at)
+    run("topics", "alter", "last", "--config", "cleanup.policy=delete", "--yes", *at)
     refused = run("topics", "compact", "last", "--wait", *at)
     assert refused.exit_code == 1 and "is not compacted" in refused.output
 
@@ -132,7 +132,7 @@ def test_a_group_consumes_and_is_described_reset_and_deleted(run: Run, cluster: 
     assert sorted(map(int, values)) == list(range(20)), "each record once: the group went on where it stopped"
 
     dry = run("groups", "reset", "billing", "--topic", "bills", "--to", "earliest", *at)
-    assert "add --yes" in dry.output and sum(row["lag"] for row in described()["partitions"]) == 0
+    assert dry.exit_code == 1 and "--yes accepts" in dry.output and sum(row["lag"] for row in described()["partitions"]) == 0
     done = run("groups", "reset", "billing", "--topic", "bills", "--to", "earliest", "--execute", *at)
     assert done.exit_code == 0 and sum(row["lag"] for row in described()["partitions"]) == 20
     assert run("groups", "reset", "billing", "--all-topics", "--to", "+3", "--execute", *at).exit_code == 0
@@ -141,7 +141,7 @@ def test_a_group_consumes_and_is_described_reset_and_deleted(run: Run, cluster: 
     assert run("groups", "delete-offsets", "billing", "--topic", "bills:0", *at).exit_code == 0
     assert [row["committed"] is None for row in described()["partitions"]] == [True, False]
     typo = run("groups", "reset", "biling", "--topic", "bills", "--to", "earliest", *at)
-    assert typo.exit_code == 0 and "did you mean 'billing'?" in typo.output
+    assert typo.exit_code == 1 and "did you mean 'billing'?" in typo.output
     assert "biling" not in run("groups", "list", *at).output, "a preview creates no group"
     assert run("groups", "delete", "billing", *at).exit_code == 0
     gone = run("groups", "describe", "billing", *at)

@@ -41,7 +41,7 @@ def test_giving_up_a_range_with_an_abort_marker():
         health = " ".join(run(cluster, "cluster", "health", status=1).split())
         assert "offsets 3 to 4 of orders-0 on node 1 are corrupt" in health
         assert "would give up 2 offsets of orders" in run(cluster, "partitions", "give-up", "orders", "--dry-run")
-        assert "Aborted" in run(cluster, "partitions", "give-up", "orders", status=1)
+        assert "--yes accepts" in run(cluster, "partitions", "give-up", "orders", status=1)
         result = run(cluster, "partitions", "give-up", "orders:0", "--yes", "--output", "json")
         assert [(found["start_offset"], found["end_offset"]) for found in result["ranges"]] == [(3, 5)]
 

@@ -86,7 +86,7 @@ def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     write(old, "split", *(f"lost {number}" for number in range(100)))
     assert "split-0: " in run(new, "mirror", "failover", "standby", "--dry-run").output
     assert data(new, "mirror", "describe", "standby")["state"] == "paused"
-    assert "offset 2" in data(new, "mirror", "failover", "standby")["may_be_missing"][0]
+    assert "offset 2" in data(new, "mirror", "failover", "standby", "--rehearsal")["may_be_missing"][0]
     for topic in ("split", "whole"):
         assert write(new, topic, "c", "d") == []
 
@@ -112,7 +112,7 @@ def test_a_compacted_copy_that_may_have_missed_tombstones_is_replaced(old, new):
     assert producer.flush(TIMEOUT_S) == 0
     create(new, "keyed", old, "--topics", "keyed-.*")
     wait_for(new, "keyed", high_watermark=1)
-    run(new, "mirror", "failover", "keyed")
+    run(new, "mirror", "failover", "keyed", "--rehearsal")
     plan = data(old, "mirror", "create", "back", "--source", new.bootstrap_servers, "--topics", "keyed-.*", "--dry-run")
     assert [one["action"] for one in plan["topics"]] == ["continue", "replace"]
 

@@ -110,7 +110,7 @@ def test_after_a_failover_no_group_is_ahead_of_its_outputs_and_a_torn_transactio
         old.client.groups.commit("billing", {ORDERS: 2})
         wait_until(lambda: len(values(new, "orders")) == 4, "the commit", timeout_s=TIMEOUT_S)
         assert "wait for records" in run(new, "mirror", "verify", "standby", "--stalled", 3, status=1).output
-        assert ": committed at orders-0:4" in run(new, "mirror", "failover", "standby").output
+        assert ": committed at orders-0:4" in run(new, "mirror", "failover", "standby", "--rehearsal").output
     assert (values(new, "invoices"), new.client.groups.offsets("billing")) == ([], {ORDERS: 1})
 
 
@@ -129,7 +129,7 @@ def test_a_failover_names_a_timer_whose_marker_the_source_had_deleted(old, new):
     with patch.object(PartitionMirror, "append_fetched", take):
         create(new, "standby", old, "--topics", ".*")
         wait_for(new, "standby", state="copying")
-        assert "the last transactions before later-0" in run(new, "mirror", "failover", "standby").output
+        assert "the last transactions before later-0" in run(new, "mirror", "failover", "standby", "--rehearsal").output
 
 
 def erase_in_a_transaction(old):
@@ -182,7 +182,7 @@ def test_a_failback_is_refused_while_a_transaction_is_open(old, new):
     producer = in_transaction(old, "orders")
     create(new, "standby", old, "--topic", "orders")
     wait_for(new, "standby", open_transactions=1)
-    (part,) = data(new, "mirror", "failover", "standby")["doubtful_transactions"]
+    (part,) = data(new, "mirror", "failover", "standby", "--rehearsal")["doubtful_transactions"]
     assert (part["offset"], part["is_open"]) == (3, True)
     write(new, "orders", "d")
     assert "open transactions" in create(old, "back", new, "--topic", "orders", status=1).output

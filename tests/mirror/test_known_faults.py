@@ -98,7 +98,7 @@ def test_no_group_is_beyond_the_end_after_a_failover(old, new, there, here):
     there.groups.commit("g", {PLACE: 500})
     create(new, "m", old, "--topic", "t", "--groups", "g", "--throttle", 1000)
     wait_until(lambda: committed(here), "the group has an offset", timeout_s=TIMEOUT_S)
-    (copy,) = data(new, "mirror", "failover", "m")["partitions"]
+    (copy,) = data(new, "mirror", "failover", "m", "--rehearsal")["partitions"]
     assert copy["lag_records"] > 0
     assert committed(here) <= len(values(new, "t")) < 500
 

@@ -37,7 +37,7 @@ def test_after_a_failover_groups_wait_only_for_what_was_copied(old, new):
     wait_until(
         lambda: new.client.configs.of_topic("orders")["quorumlog.growth"] == "1>2:3;2>4", "the growth", timeout_s=TIMEOUT_S
     )
-    assert "topic orders is growing in order" in run(new, "mirror", "failover", "standby").output
+    assert "topic orders is growing in order" in run(new, "mirror", "failover", "standby", "--rehearsal").output
 
 
 @pytest.mark.extended

@@ -50,7 +50,7 @@ def test_the_remedy_for_a_kept_setting_lets_the_topic_inherit_it(old, new):
     old.client.configs.alter(ALL_BROKERS, SOURCE_DEFAULTS)
     create(new, "move", old, "--topic", "orders")
     for sentence in data(new, "mirror", "verify", "move")["kept_settings"]:
-        run(new, *sentence.split("`")[1].split()[1:])
+        run(new, *sentence.split("`")[1].split()[1:], "--yes")
     run(new, "mirror", "promote", "move")
     assert own_settings(new) == {} and new.client.configs.of_topic("orders")["retention.ms"] == NINETY_DAYS
 
@@ -62,7 +62,7 @@ def test_defaults_that_change_while_a_standby_is_paused_do_not_reach_its_topics(
     run(new, "mirror", "pause", "shop")
     new.client.configs.alter(ALL_BROKERS, {"log.retention.ms": "1000", "log.cleanup.policy": "compact"})
     assert new.client.configs.of_topic("orders")["cleanup.policy"] == "delete"
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     assert own_settings(new) == {"cleanup.policy": "delete", "retention.ms": "-1"}
 
 

@@ -104,7 +104,7 @@ def test_the_records_of_a_topic_that_was_never_copied_are_set_aside(old, new):
     wait_for(new, "shop", lag_records=0)
     run(new, "mirror", "pause", "shop")
     write(old, old.create_topic("young"), "only here")
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     new.delete_topic("deleted")
     old.delete_topic("orders")
     write(old, old.create_topic("orders"), "again")
@@ -131,8 +131,8 @@ def test_an_interrupted_reversal_keeps_the_topics_read_only_and_must_be_repeated
 @on_virtual_time
 def test_the_records_of_an_added_partition_are_set_aside(old, new):
     standby(new, old)
-    run(new, "mirror", "failover", "shop")
-    run(old, "topics", "grow", "orders", 2, "--yes")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
+    run(old, "topics", "grow", "orders", 2, "--no-keep-order")
     produce_batch(
         old.client.transport, TopicPartition("orders", 1), build_batch([Record(timestamp=0, key=None, value=b"added")]), leader=1
     )
@@ -204,9 +204,9 @@ def test_a_fenced_cluster_is_not_promoted(old, new):
     assert write(old, "orders", "d") == []
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.sampled(every=2)
 @on_virtual_time
-@pytest.mark.parametrize("words", [("failover",), ("failover", "--rehearsal"), ("promote", "--rehearsal")])
+@pytest.mark.parametrize("words", [("failover", "--rehearsal"), ("promote", "--rehearsal")])
 def test_a_rehearsal_never_fences_the_primary(old, new, words):
     standby(new, old)
     run(new, "mirror", words[0], "shop", *words[1:])
@@ -217,11 +217,31 @@ def test_a_rehearsal_never_fences_the_primary(old, new, words):
     assert not tails(new) and not data(old, "cluster", "health")["warnings"]
 
 
+@on_virtual_time
+def test_a_failover_beside_a_working_primary_needs_a_choice(old, new):
+    standby(new, old)
+    for words in (("--yes",), ("--allow-loss",)):
+        assert "give --fence, or --rehearsal" in run(new, "mirror", "failover", "shop", *words, status=1).output
+    assert (write(old, "orders", "d"), write(new, "orders", "early")) == ([], REFUSED)
+    run(new, "mirror", "failover", "shop", "--fence")
+    wait_for_health(old, "is fenced")
+    assert (write(old, "orders", "late"), write(new, "orders", "e")) == (REFUSED, [])
+
+
+@on_virtual_time
+def test_a_failover_beside_a_working_source_that_has_no_fence_needs_consent(old, new):
+    create(new, "move", old, "--topic", "orders")
+    assert "both clusters would accept" in run(new, "mirror", "failover", "move", "--yes", status=1).output
+    assert write(new, "orders", "early") == REFUSED
+    run(new, "mirror", "failover", "move", "--allow-loss")
+    assert write(new, "orders", "d") == []
+
+
 @pytest.mark.extended
 @on_virtual_time
 def test_a_repeated_failover_fences_a_working_primary_and_an_operator_can_lift_that(old, new):
     standby(new, old)
-    assert "--fence" in run(new, "mirror", "failover", "shop").output
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     run(new, "mirror", "failover", "shop", "--fence")
     wait_for_health(old, "is fenced")
     run(old, "mirror", "unpair", "shop", "--yes")
@@ -264,25 +284,30 @@ def test_fencing_needs_its_own_permission(start, new):
         "--resource",
         "cluster",
     )
-    assert "CLUSTER_ACTION" in standby(new, old).output
+    assert "CLUSTER_ACTION" in standby(new, old, status=1).output and not new.client.topics.all()
+    standby(new, old, "--allow-loss")
     assert wait_for_health(new, "could not fence")
     assert "cannot be fenced" in run(new, "mirror", "promote", "shop", "--dry-run").output
     acl(old, "ANONYMOUS", "cluster-action", "cluster")
+    wait_until(lambda: "primary of the standby" in run(old, "mirror", "list").output, "the pair", timeout_s=TIMEOUT_S)
     assert data(new, "mirror", "promote", "shop")["fences_source"]
 
 
 @pytest.mark.extended
 @on_virtual_time
-def test_a_failover_says_that_it_cannot_fence_a_lost_primary(start, new):
+def test_a_failover_that_cannot_fence_a_lost_primary_needs_consent(start, new):
     old = start(OPEN_TO_ALL)
     write(old, old.create_topic("orders"), "a")
     for operation in ("alter", "describe-configs"):
         acl(old, "ANONYMOUS", operation, "cluster")
-    standby(new, old)
+    standby(new, old, "--allow-loss")
     wait_for_health(new, "could not fence")
     old.kill(1)
     time.sleep(30)
-    assert "CLUSTER_ACTION" in run(new, "mirror", "failover", "shop", "--fence", status=1).output
+    for words in ((), ("--fence",)):
+        assert "CLUSTER_ACTION" in run(new, "mirror", "failover", "shop", *words, status=1).output
+    assert write(new, "orders", "b") == REFUSED
+    run(new, "mirror", "failover", "shop", "--allow-loss")
     assert write(new, "orders", "b") == []
 
 
@@ -350,7 +375,7 @@ def test_a_tail_has_a_transaction_that_began_before_it_and_its_delayed_records(o
     committed = in_transaction(old, "orders")
     write(old, "orders", "copied")
     wait_until(lambda: len(read(new, "orders", "read_uncommitted")) == 5, "the open transaction", timeout_s=TIMEOUT_S)
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     committed.commit_transaction(TIMEOUT_S)
     in_transaction(old, "orders").abort_transaction(TIMEOUT_S)
     timer = producer_of(old)
@@ -374,7 +399,7 @@ def test_a_tail_has_a_transaction_that_began_before_it_and_its_delayed_records(o
 def test_a_tail_from_offset_0_has_its_delayed_records(old, new):
     old.create_topic("later", configs={"quorumlog.delay.enable": "true"})
     standby(new, old)
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     timer = producer_of(old)
     timer.produce("later", "remind", headers={"deliver-after-ms": "3600000"})
     timer.produce("later", "now")

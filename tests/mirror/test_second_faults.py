@@ -7,7 +7,7 @@ import pytest
 from quorumlog.admin.backup.create import TORN
 from quorumlog.admin.mirrors import ending
 from quorumlog.admin.mirrors.status import Copy, MirrorStatus, resource_of, status_of
-from tests.mirror.operating import TIMEOUT_S, data, on_virtual_time, run, standby, wait_for, write
+from tests.mirror.operating import TIMEOUT_S, data, in_transaction, on_virtual_time, run, standby, wait_for, write
 from tests.support.waiting import wait_until
 
 
@@ -20,7 +20,7 @@ def test_a_backup_of_a_standby_has_its_records_and_warns_of_torn_transactions(ol
     assert warning in run(new, "backup", "create", tmp_path).stderr
     assert warning in run(old, "backup", "restore", tmp_path, "--prefix", "restored-").stderr
     assert len(old.records("restored-orders")) == 3
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     assert TORN not in run(new, "backup", "create", tmp_path).stderr
 
 
@@ -64,7 +64,7 @@ def test_the_report_of_a_failover_does_not_advise_deleting_the_last_copy(old, ne
     problems = ("topic carts: the source has no such topic", "topic orders: the source has created it again")
     wait_until(lambda: all(problem in str(status_of(new.client, "shop").problems) for problem in problems), timeout_s=TIMEOUT_S)
     assert "mirror alter" not in str(ending.obstacles(status_of(new.client, "shop")))
-    report = str(data(new, "mirror", "failover", "shop")["may_be_missing"])
+    report = str(data(new, "mirror", "failover", "shop", "--rehearsal")["may_be_missing"])
     assert all(problem in report for problem in problems) and "delete it" not in report
 
 
@@ -74,3 +74,11 @@ def test_a_reason_of_many_partitions_does_not_hide_another():
     common, rare = MirrorStatus("shop", "running", "", {}, copies, [], {}, [], 0, 0).stop_reasons()
     assert common.startswith("orders-0 has stopped: recreated (also orders-1, ")
     assert rare == "prices-0 has stopped: truncated"
+
+
+@pytest.mark.extended
+def test_a_backup_of_mirrored_transactions_needs_consent(old, new, tmp_path):
+    in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
+    standby(new, old)
+    wait_for(new, "shop", high_watermark=5)
+    assert f"- {TORN}: a mirror writes orders" in run(new, "backup", "create", tmp_path, status=1).stderr

@@ -65,7 +65,7 @@ def test_what_was_dropped_after_a_failover_does_not_return_with_the_switch_back(
     states = subscription_states(old)
     standby(new, old)
     run(new, "mirror", "verify", "shop")
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     assert subscription_states(new) == states
     old.client.groups.commit("billing", {ORDERS: 3})
     new.client.acls.delete(new.client.acls.describe())
@@ -190,7 +190,7 @@ def test_a_changed_password_is_a_finding_also_after_a_change_of_roles(start):
         )
         second.client.users.create("ann lee", finding, replace=True)
         wait_until(lambda: is_ready(new), timeout_s=TIMEOUT_S)
-    run(new, "mirror", "failover", "shop")
+    run(new, "mirror", "failover", "shop", "--rehearsal")
     new.client.users.create("ann lee", "rotated", replace=True)
     assert "'ann lee' has a new password at the source" in standby(old, new).output
 
@@ -210,7 +210,7 @@ def test_a_new_source_is_accepted_after_a_preview_of_the_rules_that_it_lacks(old
 def test_a_mirror_of_rules_adopts_the_copies_of_an_earlier_one_and_no_local_rule(old, new):
     acl(old, "bob", "read", "topic:orders")
     create(new, "first", old, "--topics", "none", "--rules")
-    run(new, "mirror", "failover", "first")
+    run(new, "mirror", "failover", "first", "--rehearsal")
     for cluster in (old, new):
         acl(cluster, "ann", "read", "topic:orders")
     create(new, "second", old, "--topics", "none", "--rules")
@@ -228,7 +228,7 @@ def test_no_schema_id_is_given_twice_in_two_failovers(old, new):
     for primary, secondary, kind in ((old, new, "long"), (new, old, "string")):
         standby(secondary, primary, "--truncate", "--yes")
         wait_for(secondary, "shop", lag_records=0)
-        run(secondary, "mirror", "failover", "shop")
+        run(secondary, "mirror", "failover", "shop", "--rehearsal")
         ids.append(register(primary, "lost", kind))
     ids.append(register(old, "last", "bytes"))
     assert len(set(ids)) == 4
@@ -242,7 +242,7 @@ def test_the_report_of_an_interrupted_failover_is_stored(old, new, monkeypatch):
     in_transaction(old, "orders").commit_transaction(TIMEOUT_S)
     wait_for(new, "shop", high_watermark=5)
     with patch.object(ending, "_wait_for_end", side_effect=KeyboardInterrupt):
-        report = data(new, "mirror", "failover", "shop", status=None)
+        report = data(new, "mirror", "failover", "shop", "--rehearsal", status=None)
     assert report["may_be_repeated"] == ["orders-0: those committed at offset 4 or later"]
     new.restart(1)
     assert data(new, "mirror", "failover", "shop") == data(new, "mirror", "describe", "shop")["final_report"] == report

@@ -32,8 +32,8 @@ def test_topics_and_groups_that_appear_later_outside_the_selection_are_named(old
     omissions = ["groups that are not selected: audit", "topics that are not selected: refunds"]
     assert "agrees with its source in what was compared" in run(new, "mirror", "verify", "move").output
     assert data(new, "mirror", "verify", "move")["omissions"] == omissions
-    assert data(new, "mirror", "promote", "move", "--dry-run")["omissions"] == omissions
-    assert f"- {omissions[1]}" in run(new, "mirror", "promote", "move").output
+    assert data(new, "mirror", "promote", "move", "--dry-run", "--allow-loss")["omissions"] == omissions
+    assert f"- {omissions[1]}" in run(new, "mirror", "promote", "move", "--allow-loss").output
     assert data(new, "mirror", "describe", "move")["final_report"]["omissions"] == omissions
 
 

@@ -127,7 +127,7 @@ def test_records_of_other_clients_are_named_and_the_remedy_works(old, new):
     create(new, "moving", old, "--topics", ".*")
     wait_until(lambda: new.client.topics.find("orders") and len(read(new, "orders", "read_uncommitted")) == 4, "it is copied")
     assert "promote the mirror first" in back(new, old, status=1)
-    run(new, "mirror", "failover", "moving", "--yes")
+    run(new, "mirror", "failover", "moving", "--rehearsal", "--yes")
     straggler.abort_transaction(TIMEOUT_S)
     wait_until(lambda: old.client.topics.watermarks([ORDERS], committed=True)[ORDERS].end == 5, "the marker is written")
     write(new, "orders", "d")
@@ -183,7 +183,8 @@ def test_deleted_records_are_reported_and_missed_tombstones_are_refused(old, new
     new.client.topics.delete_records({ORDERS: 5})
     set_stock(new, "2")
     with mock.patch.object(time, "time", return_value=time.time() + 2 * 86400):  # too late, but nothing is compacted
-        assert "the cluster deleted offsets 3 to 4 before they were read" in back(new, old)
+        assert "the cluster deleted offsets 3 to 4 before they were read" in back(new, old, status=1)
+        back(new, old, "--allow-loss")
     assert [value for _, _, value, *_ in contents(old, "orders")] == [b"a", b"b", b"c", b"e"]
     set_stock(new, None)
     new.client.topics.delete_records({stock: 4})

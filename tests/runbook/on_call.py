@@ -7,7 +7,8 @@ import subprocess
 import sys
 import time
 import tomllib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 
 from click.testing import CliRunner, Result
 
@@ -22,6 +23,18 @@ TIMEOUT_S = 90
 QUIET_S = 2.5  # two scrapes
 PAUSE_S = 0.25
 PLACEHOLDER = re.compile(r"\b[A-Z][A-Z_]+\b")
+
+
+@contextmanager
+def _terminal_with(answer: str) -> Iterator[int]:
+    """Yield the file descriptor of a terminal on which an answer has been typed."""
+    keyboard, terminal = os.openpty()
+    try:
+        os.write(keyboard, answer.encode())
+        yield terminal
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
 
 
 class Operator:
@@ -58,9 +71,16 @@ class Operator:
             line = line.replace(placeholder, shlex.quote(str(value)))
         assert not set(PLACEHOLDER.findall(command)) - set(fill or {}), f"`{command}` has a placeholder without a value"
         words = [*PROGRAM, *shlex.split(line)[1:], *map(str, arguments)]
-        result = subprocess.run(
-            words, input=answer, env=os.environ | self._variables, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
-        )
+        with _terminal_with(answer) if answer else nullcontext(subprocess.DEVNULL) as stdin:
+            result = subprocess.run(
+                words,
+                stdin=stdin,
+                env=os.environ | self._variables,
+                capture_output=True,
+                text=True,
+                timeout=TIMEOUT_S,
+                check=False,
+            )
         output = " ".join((result.stdout + result.stderr).split())
         print(f"$ {line}", *arguments, f"\n{result.stdout}{result.stderr}")
         assert result.returncode == status, f"`{line}` has the status {result.returncode}: {output}"

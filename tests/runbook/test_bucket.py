@@ -100,6 +100,7 @@ def test_a_copy_of_a_cluster_runs_without_the_store(follow, cluster, bucket, tmp
         reconfigure(cluster, remote_storage_url="")
         operator.run(
             "quorumlog configs alter topic TOPIC --set remote.storage.enable=false --set remote.log.delete.on.disable=true",
+            "--yes",
             fill=ORDERS,
         )
 

@@ -80,7 +80,7 @@ def test_a_shorter_retention_makes_room(follow, small_cluster):
         fill_until_low(small_cluster, "orders")
         operator.sees_alert(unhealthy="node 1 refuses records")
 
-        operator.run("quorumlog configs alter topic orders --set retention.ms=1d")
+        operator.run("quorumlog configs alter topic orders --set retention.ms=1d", "--yes")
         operator.run("quorumlog cluster health --wait 300")
 
         commit(small_cluster, "orders", b"later")

@@ -100,7 +100,7 @@ def test_a_longer_retention_keeps_old_jobs(follow, cluster):
         commit(cluster, "jobs", b"old", timestamp=minutes_ago(50))
         operator.sees_alert()
 
-        operator.do("configs", "alter", "topic", "jobs", "--set", "retention.ms=1d")
+        operator.do("configs", "alter", "topic", "jobs", "--set", "retention.ms=1d", "--yes")
         operator.run("quorumlog groups explain GROUP", fill=WORKERS, shows="no members")
 
         operator.sees_recovery()
@@ -116,7 +116,7 @@ def test_deleted_jobs_are_reported_until_the_group_is_reset(follow, cluster):
         operator.sees_health("warning: records were deleted before their share group finished them", status=0)
 
         operator.sees("quorumlog_share_deleted == 2")
-        operator.do("configs", "alter", "topic", "jobs", "--set", "retention.ms=1d")
+        operator.do("configs", "alter", "topic", "jobs", "--set", "retention.ms=1d", "--yes")
         commit(cluster, "jobs", b"sent again")
         assert finish_jobs(cluster) == [b"sent again"]
         operator.sees_alert()

@@ -49,13 +49,13 @@ def mirror(new, old, *topics):
 
 def promote(new, old, *topics):
     mirror(new, old, *topics)
-    run(new, "mirror", "promote", topics[0])
+    run(new, "mirror", "promote", topics[0], "--allow-loss")  # the programs do not need the offsets of their groups
 
 
 def fail_over(new, old, topic):
     """Mirror the topic from `old` to `new`, and fail over. Records written to `old` afterwards are not copied."""
     mirror(new, old, topic)
-    run(new, "mirror", "failover", topic)
+    run(new, "mirror", "failover", topic, "--rehearsal")
 
 
 def restored(cluster, store, *topics):

@@ -204,7 +204,7 @@ def test_a_mirror_continues_and_is_promoted(node: OpenedNode) -> None:
         wait_until(lambda: read_values(node.cluster, "copied") == ["a", "b", "c"], "the copy", timeout_s=TIMEOUT_S)
         wait_until(lambda: node.admin.configs.describe(resource_of("copy"))["source.identity"].value, "the source's identity")
         set_source(node.admin, "copy", source)
-        run(node.cluster, "mirror", "promote", "copy", "--ignore-clients")
+        run(node.cluster, "mirror", "promote", "copy", "--ignore-clients", "--allow-loss")  # it selects no groups
     write(node.cluster, "copied", [(None, "d")])
     assert read_values(node.cluster, "copied") == ["a", "b", "c", "d"]
 
@@ -225,7 +225,7 @@ def test_the_backup_is_continued(node: OpenedNode) -> None:
     node.admin.groups.commit("billing", {TopicPartition("orders", 0): 12})
     run(node.cluster, "backup", "create", backup, "--allow-loss")
     with Cluster(1) as target, Admin(target.bootstrap_servers) as admin:
-        run(target, "backup", "restore", backup, "--topic", "orders", "--set", "retention.ms=-1")
+        run(target, "backup", "restore", backup, "--topic", "orders", "--set", "retention.ms=-1", "--allow-loss")  # no denials
         assert read_values(target, "orders") == read_values(node.cluster, "orders")
         assert admin.groups.offsets("billing") == {TopicPartition("orders", 0): 12}
 

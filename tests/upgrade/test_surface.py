@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 # Each is run with `--output json`.
 QUESTIONS = """
 cluster status; cluster health; cluster events; topics list; topics describe orders; groups list; groups describe billing;
-groups reset billing --topic orders --to earliest; configs describe topic orders --all; transactions list; nodes list;
+groups reset billing --topic orders --to earliest --dry-run; configs describe topic orders --all; transactions list; nodes list;
 quorum describe; features describe; disk usage; acls list; users list; quotas list; balance plan; balance status;
 topics reassignments; groups explain billing; cluster explain orders:0; consume orders --from beginning --max 1;
 transactions find-hanging

@@ -20,7 +20,7 @@ from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.fetch import MIRROR_CLIENT_ID_PREFIX
 from quorumlog.wire.ids import NodeId, Offset, TopicPartition
-from quorumlog.wire.pairs import SOURCE_ENDS, SOURCE_MEMBERS, SOURCE_PAIRING, SOURCE_WATCH, SourceWatchReport
+from quorumlog.wire.pairs import SOURCE_ENDS, SOURCE_MEMBERS, SOURCE_PAIRING, SOURCE_UNCOPIED, SOURCE_WATCH, SourceWatchReport
 from quorumlog.wire.reports import (
     MIRROR,
     MIRROR_TRANSACTIONS,
@@ -52,6 +52,7 @@ from .source import CONTROLLER_TIMEOUT_S, Dialer
 from .source_watch import SourceWatch
 from .stragglers import find_members
 from .sync import Sync
+from .uncopied import find_uncopied
 from .verifier import MirrorVerifier
 
 METHOD = "ReadMirroredEnds"
@@ -152,6 +153,7 @@ class Mirrors(NodeFeature):
             Reporter(SOURCE_PAIRING, ResourceKind.MIRROR, partial(self._ask_source, read_pairing)),
             Reporter(SOURCE_ENDS, ResourceKind.MIRROR, partial(self._ask_source, read_final_ends)),
             Reporter(SOURCE_MEMBERS, ResourceKind.MIRROR, partial(self._ask_source, lambda now: find_members(now, now.topics()))),
+            Reporter(SOURCE_UNCOPIED, ResourceKind.MIRROR, partial(self._ask_source, find_uncopied)),
         ]
 
     def _watch_report(self, question: ReportRequest) -> SourceWatchReport | None:

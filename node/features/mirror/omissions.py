@@ -22,7 +22,7 @@ from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
 from .acls import EVERY_ACL, acls_in
-from .cycle import RESOURCES_AT_ONCE, SyncCycle
+from .cycle import RESOURCES_AT_ONCE, SourceGroup, SyncCycle
 from .resources import tenants_at_source
 from .source import SourceError, SourceReplaced, check
 
@@ -99,16 +99,23 @@ async def _unselected_topics(cycle: SyncCycle) -> list[str]:
     return list(omitted_topics(topics.keys() - covered, config.topics_pattern))
 
 
-async def _unselected_groups(cycle: SyncCycle) -> list[str]:
-    pattern = cycle.config.groups_pattern
-    if pattern == ".*":
-        return []
-    groups = []
+async def unselected_source_groups(cycle: SyncCycle) -> dict[str, SourceGroup]:
+    """Return the source's groups that can have positions in topics and are not selected, by id. Raises SourceError."""
+    if cycle.config.groups_pattern == ".*":
+        return {}
+    groups = {}
     for _, endpoint in sorted(cycle.source.brokers.items()):
         listed = await cycle.source.send(endpoint, OutgoingRequest(ApiKey.LIST_GROUPS, {}))
         check(listed.error_code, "the list of groups")
-        groups += [group.group_id for group in listed.groups if group.protocol_type in WITH_POSITIONS]
-    omissions = unselected_groups(groups, pattern)
+        for group in listed.groups:
+            if group.protocol_type in WITH_POSITIONS and not (cycle.config.groups_pattern and cycle.selects(group.group_id)):
+                groups[group.group_id] = SourceGroup(endpoint, group.protocol_type)
+    return groups
+
+
+async def _unselected_groups(cycle: SyncCycle) -> list[str]:
+    pattern = cycle.config.groups_pattern
+    omissions = unselected_groups(await unselected_source_groups(cycle), pattern)
     if not pattern and await cycle.lacks_on_cluster(Operation.DESCRIBE):  # with a pattern, that is a difference
         omissions.append(HIDDEN_GROUPS)
     return omissions

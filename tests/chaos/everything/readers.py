@@ -36,7 +36,8 @@ def run_member(bootstrap: str, ledger: Ledger, kind: Feature, stopping: threadin
 
 
 def read_log(bootstrap: str, topic: Topic) -> list[SeenEvent]:
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "audit", "enable.partition.eof": True, "logger": logger})
+    settings = {"group.id": "audit", "enable.auto.commit": False, "enable.partition.eof": True, "logger": logger}
+    consumer = Consumer({"bootstrap.servers": bootstrap, **settings})
     try:
         unread = set(consumer.list_topics(topic.name, READ_S).topics[topic.name].partitions)
         consumer.assign([TopicPartition(topic.name, partition, OFFSET_BEGINNING) for partition in unread])

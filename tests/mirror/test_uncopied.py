@@ -1,0 +1,50 @@
+"""Tests that a promotion refuses to leave the groups, schemas or denials of its topics at the source."""
+
+import pytest
+
+from quorumlog.admin import TopicPartition
+from tests.mirror.operating import acl, create, on_virtual_time, run, write
+
+pytestmark = on_virtual_time
+
+ORDERS = TopicPartition("orders", 0)
+REFUSED = ["POLICY_VIOLATION"]
+
+
+def refusal(new, *words):
+    return run(new, "mirror", "promote", "move", "--yes", *words, status=1).output
+
+
+def test_the_groups_of_the_promoted_topics_must_be_selected(old, new):
+    old.client.groups.commit("billing", {ORDERS: 1})
+    old.client.shares.reset("workers", {ORDERS: 2})
+    old.client.groups.commit("elsewhere", {TopicPartition(old.create_topic("other"), 0): 0})
+    old.create_topic("unread")
+    create(new, "move", old, "--topics", "orders|unread")
+    for output in (refusal(new), refusal(new, "--dry-run")):
+        assert "group billing stay behind" in output and "group workers stay behind" in output and "elsewhere" not in output
+    assert write(new, "orders", "early") == REFUSED
+    run(new, "mirror", "promote", "move", "--topic", "unread")
+    run(new, "mirror", "alter", "move", "--groups", "billing|workers")
+    run(new, "mirror", "promote", "move")
+    assert new.client.groups.offsets("billing") == {ORDERS: 1}
+
+
+def test_the_denials_of_the_promoted_topics_must_be_copied(old, new):
+    acl(old, "intern", "read", "topic:ord", "--prefix", "--deny")
+    acl(old, "guest", "read", "topic:other", "--deny")
+    create(new, "move", old, "--topic", "orders")
+    output = refusal(new)
+    assert "intern" in output and "guest" not in output
+    run(new, "mirror", "alter", "move", "--acls")
+    run(new, "mirror", "promote", "move")
+    assert [denial.principal for denial in new.client.acls.describe()] == ["User:intern"]
+
+
+@pytest.mark.parametrize("option", ["--allow-loss", "--rehearsal"])
+def test_schemas_stay_behind_only_with_consent(old, new, option):
+    old.create_topic("_schemas", configs={"cleanup.policy": "compact"})
+    create(new, "move", old, "--topic", "orders")
+    assert "--schemas copies them" in refusal(new)
+    run(new, "mirror", "promote", "move", option)
+    assert write(new, "orders", "d") == []
