@@ -74,5 +74,5 @@ def test_a_source_that_returns_empty_changes_nothing_until_it_is_accepted(rebuil
     )
     assert (len(new.client.acls.describe()), values(new, "orders"), "carts" in new.topics()) == (1, [(0, "a")], False)
     assert "--accept-new-source" in run(new, "cluster", "health", status=1).output
-    run(new, "mirror", "alter", "copy", "--source", source.bootstrap_servers, "--accept-new-source")
+    run(new, "mirror", "alter", "copy", "--source", source.bootstrap_servers, "--accept-new-source", "--yes")
     wait_until(lambda: "carts" in new.topics() and not new.client.acls.describe(), "the new source", timeout_s=TIMEOUT_S)
