@@ -149,7 +149,10 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
 
 
 def _require_claims(consumer: Consumer) -> None:
-    """Raise ImproperlyConfigured if the worker has a task without `acks_late`, and could not claim it."""
+    """Raise ImproperlyConfigured if the worker has a task without `acks_late`, and could not claim it.
+
+    Celery's built-in tasks count too, so only `task_acks_late` exempts a worker.
+    """
     if all(task.acks_late for task in consumer.app.tasks.values()):
         return
     if obstacle := consumer.task_consumer.channel.broker.claims.obstacle():
