@@ -58,7 +58,7 @@ def tail(
     logs = spans(admin, select(admin, topics, partitions, is_regex=is_regex), committed=reads_committed(bootstrap_servers))
     topic_watch = TopicWatch.of(admin, (partition.topic for partition in logs))
     with interruptible(has_end=not follow), Reader(bootstrap_servers, watch=topic_watch) as reader:
-        for message in last_records(reader, logs, count):
+        for message in last_records(reader, logs, count, on_deleted):
             show(message)
         if follow:
             with ClusterWatch(bootstrap_servers, notify) as watch:

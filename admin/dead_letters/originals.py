@@ -11,7 +11,7 @@ from quorumlog.admin.errors import NotFound, if_permitted, partly
 from quorumlog.admin.records.history import NO_EPOCH, Diverged, StoredPosition, resume
 from quorumlog.admin.records.letters import LEADER_EPOCH, Letter, PartitionOffset
 from quorumlog.admin.records.positions import Span
-from quorumlog.admin.records.reading import Reader, low_memory_settings
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader, low_memory_settings
 from quorumlog.wire.ids import TopicPartition
 
 Sources = dict[PartitionOffset, tuple[TopicPartition, int]]  # by the partition and offset of the dead-letter record
@@ -75,10 +75,10 @@ def _is_compacted(admin: Admin, topic: str) -> bool:
 
 
 def _read(admin: Admin, sources: Sources) -> dict[PartitionOffset, Message]:
-    """Read the originals at these locations. Those that compaction has removed are missing from the result."""
+    """Read the originals at these locations. Those that were deleted or compacted are missing from the result."""
     if not sources:
         return {}
-    with Reader(admin.servers, low_memory_settings(admin.servers)) as reader:
+    with Reader(admin.servers, low_memory_settings(admin.servers) | SKIPS_DELETED) as reader:
         return {
             letter_place: message
             for letter_place, (partition, offset) in sources.items()

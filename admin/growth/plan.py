@@ -9,7 +9,7 @@ from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.records.partitioners import PARTITIONERS, Placed, is_evident
 from quorumlog.admin.records.placement import MATCHING_FRACTION_MIN, ODDS
 from quorumlog.admin.records.positions import Shift, Span, spans
-from quorumlog.admin.records.reading import Reader, low_memory_settings
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader, low_memory_settings
 from quorumlog.admin.wording import counted
 
 from .readers import Waiting, waiting_groups
@@ -105,7 +105,7 @@ def _last_keys(admin: Admin, topic: str, count: int, ends: Mapping[int, int]) ->
     starts = {topic_partition: max(span.start, ends.get(topic_partition.partition, 0)) for topic_partition, span in last.items()}
     wanted = {partition: Span(starts[partition], span.end) for partition, span in last.items() if starts[partition] < span.end}
     servers = replace(admin.servers, tuning=())
-    with Reader(servers, low_memory_settings(servers)) as reader:
+    with Reader(servers, low_memory_settings(servers) | SKIPS_DELETED) as reader:
         return {(key, message.partition() or 0) for message in reader.read(wanted) if (key := message.key())}
 
 

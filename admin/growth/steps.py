@@ -8,7 +8,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.errors import AdminError, InvalidInput, Unsupported
 from quorumlog.admin.records.last import last_of_each
 from quorumlog.admin.records.positions import spans
-from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader
 from quorumlog.admin.retry import poll
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import counted
@@ -89,6 +89,6 @@ def _ends(admin: Admin, topic: str, count: int, transactions_s: float) -> tuple[
 
     if blocked := poll(undecided, lambda pending: not pending, timeout_s=transactions_s, pause_s=PAUSE_S):
         raise AdminError(f"a transaction is still open in {blocked[0]} after {transactions_s:g} s; try again when it has ended")
-    with Reader(replace(admin.servers, tuning=())) as reader:
+    with Reader(replace(admin.servers, tuning=()), SKIPS_DELETED) as reader:
         last = last_of_each(reader, spans(admin, parents), 1)
     return tuple((last[partition][-1].offset() or 0) + 1 if last[partition] else 0 for partition in parents)

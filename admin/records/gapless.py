@@ -78,7 +78,11 @@ class TopicReading:
 
     def _block(self, number: int, messages: Sequence[Message]) -> Block:
         """Convert messages of one partition to a block, and remember the leader epoch of the last one."""
-        self.epochs[number] = messages[-1].leader_epoch()
+        last = messages[-1]
+        is_before_gap = any(
+            partition.partition == number and offsets.start > (last.offset() or 0) for partition, offsets in self.deleted
+        )
+        self.epochs[number] = None if is_before_gap else last.leader_epoch()
         return Block(
             number,
             [message.offset() or 0 for message in messages],

@@ -19,7 +19,7 @@ from quorumlog.admin.metadata import Topic
 from .lines import Record
 from .partitioners import MURMUR2, PARTITIONERS, Partitioner, Placed, followed, is_evident
 from .positions import Span, spans
-from .reading import Reader
+from .reading import SKIPS_DELETED, Reader
 
 BY_KEY = -1  # librdkafka's RD_KAFKA_PARTITION_UA
 SAMPLED, SAMPLED_FOR_TOMBSTONES = 400, 200_000  # offsets of all partitions together
@@ -126,7 +126,7 @@ class Placement:
         if not any(log.count for log in logs.values()):
             return
         size = 0
-        with Reader(replace(admin.servers, tuning=()), {"queued.max.messages.kbytes": 8 << 10}) as reader:
+        with Reader(replace(admin.servers, tuning=()), SKIPS_DELETED | {"queued.max.messages.kbytes": 8 << 10}) as reader:
             for wanted in (logs,) if self._is_whole else (heads, tails):
                 for message in reader.read(wanted, QUIET_S):
                     # A tombstone proves nothing: it may have missed its key.

@@ -163,9 +163,12 @@ class Reader:
             polled = self.poll()
             if self._watch and polled.records:
                 self._watch.on_records()
+            yield polled.records  # before an error at a gap, because the positions are past them
             for gap in polled.gaps.values():
-                self._on_gap(gap, skip)
-            yield polled.records
+                if gap.partition in self._ends:  # the caller may have removed it
+                    self._on_gap(gap, skip)
+            if polled.gaps and self.is_complete:
+                yield []  # the caller sees `is_complete` with the last list
             last_s = time.monotonic() if polled.records else last_s
         if self._watch and self.is_complete:
             self._watch.check()

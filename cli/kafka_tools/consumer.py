@@ -10,7 +10,7 @@ from confluent_kafka import KafkaError, Message
 
 from quorumlog.admin import Admin, Servers
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Exactly, Goal, open_spans
-from quorumlog.admin.records.reading import Member, Reader, reads_committed
+from quorumlog.admin.records.reading import SKIPS_DELETED, Member, Reader, reads_committed
 from quorumlog.admin.records.watch import ClusterWatch
 from quorumlog.cli.kafka_tools.arguments import INT64_MAX, Arguments, Option, Syntax, UsageError, boolean, integer
 from quorumlog.cli.kafka_tools.connection import BOOTSTRAP_SERVER, COMMAND_CONFIG, connected, target_of
@@ -106,7 +106,7 @@ def _of_partition(
     admin: Admin, servers: Servers, topic: str, number: int, start: Goal, quiet_s: float | None, count_max: int | None
 ) -> Records:
     spans = open_spans(admin, admin.topics.describe(topic).places([number]), start, committed=reads_committed(servers))
-    with Reader(servers) as reader:
+    with Reader(servers, SKIPS_DELETED) as reader:
         yield from _first(reader.follow(spans, quiet_s), count_max)
 
 

@@ -7,7 +7,7 @@ from quorumlog.admin import Admin, TopicPartition, Unavailable
 from quorumlog.admin.records import continuity, gapless
 from quorumlog.admin.records.continuity import Position, RecordsDeleted, RecordsLost, TopicReplaced, TopicWatch
 from quorumlog.admin.records.positions import ENDLESS, Span
-from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.records.reading import Polled, Reader
 from quorumlog.testing import Cluster
 from tests.support.waiting import wait_until
 
@@ -70,6 +70,47 @@ def test_a_gap_is_explained_by_deleted_or_by_lost_records(cluster, admin):
     with Reader({"bootstrap.servers": cluster.bootstrap_servers, "stats_cb": print}) as reader:
         assert [one.offset() for one in reader.follow({partition: Span(1, 10)}, 30, skipped.append)] == [*range(4, 10)]
     assert [deleted.offsets for deleted in skipped] == [range(1, 4)]
+
+
+@pytest.fixture
+def gap_with_records(cluster, admin, monkeypatch):
+    """Return a topic whose partition 0 has two records, and whose partition 1 reports a gap in the same poll as the last one."""
+    topic = cluster.create_topic(partitions=2)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+    for number in (0, 0, 1, 1):
+        producer.produce(topic, b"", partition=number)
+    assert producer.flush(30) == 0
+    admin.topics.delete_records({TopicPartition(topic, 1): 2})
+    poll = Reader.poll
+
+    def joined_poll(reader):
+        joined = Polled([], {}, {}, {})
+
+        def has_both():
+            polled = poll(reader)
+            joined.records.extend(polled.records)
+            joined.gaps.update(polled.gaps)
+            return len(joined.records) == 2 and joined.gaps
+
+        wait_until(has_both, pause_s=0)
+        return joined
+
+    monkeypatch.setattr(Reader, "poll", joined_poll)
+    return topic
+
+
+def test_the_records_of_a_poll_come_before_the_error_at_its_gap(admin, gap_with_records):
+    with Reader(admin.servers) as reader:
+        batches = reader.batches({TopicPartition(gap_with_records, number): Span(0, 2) for number in range(2)})
+        assert [record.offset() for record in next(batches)] == [0, 1]
+        with pytest.raises(RecordsDeleted):
+            next(batches)
+
+
+def test_a_copy_has_its_last_records_if_a_gap_completes_it(admin, gap_with_records):
+    reading = gapless.TopicReading(admin, gap_with_records, {0: Span(0, 2), 1: Span(0, 2)}, print)
+    assert [block.offsets for block in reading.blocks()] == [[0, 1]]
+    assert reading.deleted == [(TopicPartition(gap_with_records, 1), range(2))]
 
 
 def test_an_endless_pass_stops_if_its_topic_is_created_again(cluster, admin, monkeypatch):
