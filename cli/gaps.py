@@ -8,7 +8,7 @@ from quorumlog.cli.progress import notify
 
 
 def _stop(deleted: RecordsDeleted) -> None:
-    raise AdminError(f"{deleted}; --skip-deleted continues without them")
+    raise AdminError(deleted.with_remedies("--skip-deleted"))
 
 
 def _warn(deleted: RecordsDeleted) -> None:

@@ -11,6 +11,7 @@ may have held a deletion, and `history.py` checks a position that a program has 
 """
 
 import contextlib
+import shlex
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Self
@@ -54,12 +55,22 @@ class Gap(NamedTuple):
 
 
 class RecordsDeleted(AdminError):
-    """The cluster has deleted these offsets of a partition before a reader has read them."""
+    """The cluster has deleted these offsets of a partition before a reader has read them. `group` is that of the reader."""
 
-    def __init__(self, partition: TopicPartition, offsets: range) -> None:
+    def __init__(self, partition: TopicPartition, offsets: range, group: str | None = None) -> None:
         self.partition = partition
         self.offsets = offsets
+        self.group = group
         super().__init__(f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read")
+
+    def with_remedies(self, option: str) -> str:
+        """Return the message with the ways to continue. `option` lets the reader pass all such gaps."""
+        message = f"{self}; {option} continues without them"
+        if self.group is None:
+            return message
+        if len(self.offsets) == 1:
+            message += ". A single offset may have been the marker of a transaction, and no record"
+        return f"{message}. To pass only this gap, run {reset_command(self.group, self.partition, str(self.offsets.stop))}"
 
 
 class RecordsLost(AdminError):
@@ -90,6 +101,11 @@ def explain(partition: TopicPartition, offset: int, *, start: int, end: int) -> 
     if offset < start:
         return RecordsDeleted(partition, range(offset, start))
     return RecordsLost(partition, offset, start=start, end=end)
+
+
+def reset_command(group: str, partition: TopicPartition, to: str) -> str:
+    """Return the quoted command that moves a group in one partition."""
+    return f"`quorumlog groups reset {shlex.quote(group)} --topic {partition.topic}:{partition.partition} --to {to}`"
 
 
 def same_topic(admin: Admin, name: str, topic_id: UUID | str) -> Topic:

@@ -12,20 +12,26 @@ from confluent_kafka import Consumer, KafkaError, Message
 from quorumlog.admin.errors import AdminError
 from quorumlog.wire.ids import TopicPartition
 
-from .continuity import OnDeleted, RecordsDeleted, RecordsLost
+from .continuity import OnDeleted, RecordsDeleted, RecordsLost, reset_command
 from .polling import partition_of
 
 Committed = Callable[[list[confluent_kafka.TopicPartition]], Sequence[confluent_kafka.TopicPartition]]
 
 
 class ResetDetector:
-    """Follows the offsets of one consumer, which must have `enable.partition.eof`. `committed` requests those of its group."""
+    """Follows the offsets of one consumer, which must have `enable.partition.eof`. `committed` requests those of its group.
 
-    def __init__(self, consumer: Consumer, group: str, committed: Committed, on_deleted: OnDeleted) -> None:
+    `is_transactional` says that all records of its topics are written in transactions.
+    """
+
+    def __init__(
+        self, consumer: Consumer, group: str, committed: Committed, on_deleted: OnDeleted, *, is_transactional: bool = False
+    ) -> None:
         self._consumer = consumer
         self._group = group
         self._committed = committed
         self._on_deleted = on_deleted
+        self._is_transactional = is_transactional
         self._expected: dict[TopicPartition, int] = {}  # negative while the group has no position
         self._records_ends: dict[TopicPartition, int] = {}  # from here to the expected offset, there is no record
 
@@ -57,7 +63,9 @@ class ResetDetector:
 
         A group should commit that one. Otherwise the deletion of those offsets would look like a gap.
         """
-        return self._expected[partition] if offset == self._records_ends.get(partition) else offset
+        if self.has_position(partition) and self._records_ends[partition] <= offset:
+            return max(offset, self._expected[partition])
+        return offset
 
     def forget(self, partitions: Iterable[confluent_kafka.TopicPartition]) -> None:
         """Forget partitions that are no longer assigned."""
@@ -75,16 +83,22 @@ class ResetDetector:
         start, end = self._consumer.get_watermark_offsets(confluent_kafka.TopicPartition(*partition), cached=True)
         if offset < expected and end < expected:
             lost = RecordsLost(partition, expected, start=start, end=end)
-            where = f"--topic {partition.topic}:{partition.partition}"
-            raise AdminError(f"{lost}. To continue, run `quorumlog groups reset {self._group} {where} --to OFFSET`") from lost
-        if expected >= min(start, offset):
+            raise AdminError(f"{lost}. To continue, run {reset_command(self._group, partition, 'OFFSET')}") from lost
+        if expected >= min(start, offset) or self._lacks_only_marker(partition, offset, start=start):
             return True
-        self._on_deleted(RecordsDeleted(partition, range(expected, min(start, offset))))
+        self._on_deleted(RecordsDeleted(partition, range(expected, min(start, offset)), self._group))
         if offset <= start:
             return True
         self._expected[partition] = start  # `latest` has also skipped the records that remain
         self._consumer.seek(confluent_kafka.TopicPartition(*partition, start))
         return False
+
+    def _lacks_only_marker(self, partition: TopicPartition, offset: int, *, start: int) -> bool:
+        """Return whether the only deleted offset is the marker behind the last record that the group has read.
+
+        If a transaction had a single record there, the log would begin with its marker, and no message would have that offset.
+        """
+        return self._is_transactional and offset == start == self._records_ends[partition] + 1
 
     def _request_committed(self, partition: TopicPartition) -> None:
         """Expect the committed offset in this partition, and in all others that are newly assigned."""

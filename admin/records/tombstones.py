@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.errors import Unavailable, Unsupported, if_permitted
-from quorumlog.admin.metadata import leader_of
+from quorumlog.admin.errors import AdminError, Unavailable, Unsupported, if_permitted
+from quorumlog.admin.metadata import leaders_in, read_metadata
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.reports import COMPACTIONS
 
@@ -58,13 +58,14 @@ def holes_in(offsets: range, records: Iterable[tuple[int, int]]) -> Iterator[Hol
 class Purges(NamedTuple):
     """What is known about the purges in one partition."""
 
-    purged_to: int | None  # no tombstone from this offset on was purged; None if the cluster does not report it
+    purged_to: int | None  # no tombstone or marker from this offset on was purged; None if the cluster does not report it
     before_ms: int  # no tombstone that was written after this time was purged
     cleaned_to: int | None  # below this offset, each key occurs only once
 
     def may_explain(self, hole: Hole) -> bool:
         """Return whether a tombstone may have been purged from the hole.
 
+        `purged_to` also advances when the marker of a transaction is removed, and a hole does not show what it held.
         Without `purged_to`, the next record decides. Only closed segments are compacted, so it is about as old as the tombstone.
         """
         if self.purged_to is not None:
@@ -88,7 +89,7 @@ class PurgeInspector:
             return 0
         if purges.cleaned_to is None:
             return self._admin.topics.watermarks([partition])[partition].end
-        return purges.cleaned_to
+        return max(purges.cleaned_to, purges.purged_to or 0)  # a replica that has copied a purged log has not cleaned it
 
     def suspect(self, partition: TopicPartition, holes: Iterable[Hole], *, harmless_to: int) -> range | None:
         """Return the first offsets of these holes that may have had a tombstone which the reader needs, or None."""
@@ -100,9 +101,13 @@ class PurgeInspector:
         if not holes:
             return None
         if self._settings(partition.topic) is None and partition.topic not in self._warned:
+            # A stop would hit each consumer of transactions, whose holes look the same.
             self._warned.add(partition.topic)
             log.warning(
-                "if topic %r is compacted, grant DESCRIBE_CONFIGS on it, so that missed deletions are noticed", partition.topic
+                "%s has no record at offset %d, as after a transaction or a compaction. If the topic is compacted, grant "
+                "DESCRIBE_CONFIGS on it, so that missed deletions are noticed",
+                partition,
+                holes[0].offsets.start,
             )
         purges = self._purges(partition)
         return next((hole.offsets for hole in holes if purges and purges.may_explain(hole)), None)
@@ -112,8 +117,19 @@ class PurgeInspector:
         retention_ms = tombstone_retention_ms(self._settings(partition.topic) or {})
         if retention_ms is None:
             return None
-        leader = leader_of(self._admin.transport, partition)
-        states = self._cached((partition.topic, leader), lambda: self._compactions(partition.topic, leader))
+        try:
+            return self._reported_purges(partition, retention_ms)
+        except AdminError:
+            self._responses.clear()  # the partition may have another leader
+            raise
+
+    def _reported_purges(self, partition: TopicPartition, retention_ms: int) -> Purges:
+        topic = partition.topic
+        metadata = self._cached(("metadata", topic), lambda: read_metadata(self._admin.transport, [topic]))
+        leader = leaders_in(metadata, [partition])[partition]
+        if isinstance(leader, AdminError):
+            raise leader
+        states = self._cached(("compactions", topic, leader), lambda: self._compactions(topic, leader))
         if states is None:
             return Purges(None, round(1000 * time.time()) - retention_ms, None)
         for state in states:
@@ -122,9 +138,9 @@ class PurgeInspector:
         raise Unavailable(f"{partition} is moving to another node")
 
     def _settings(self, topic: str) -> Mapping[str, str] | None:
-        return self._cached(topic, lambda: if_permitted(lambda: self._admin.configs.of_topic(topic)))
+        return self._cached(("settings", topic), lambda: if_permitted(lambda: self._admin.configs.of_topic(topic)))
 
-    def _compactions(self, topic: str, node: int) -> list[dict[str, int]] | None:
+    def _compactions(self, topic: str, node: int | None) -> list[dict[str, int]] | None:
         """Request a node's report about the compaction of a topic. Apache Kafka has none."""
         try:
             states: list[dict[str, int]] | None = self._admin.configs.state(Resource.topic(topic), COMPACTIONS.name, node=node)

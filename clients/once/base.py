@@ -108,8 +108,9 @@ def require_tombstones(claim: Claim, holes: Iterable[Hole], purges: PurgeInspect
         raise _unconfirmed(error) from error
     if offsets:
         cause = (
-            f"{partition}: compaction has removed offsets {offsets.start} to {offsets.stop - 1} before they were read, so the "
-            "consumer may have missed deletions. Build its results again from offset 0, or keep them"
+            f"{partition}: compaction has removed offsets {offsets.start} to {offsets.stop - 1} before they were read. They may "
+            "have held a tombstone or a transaction's marker, so the consumer may have missed deletions. Build its results "
+            "again from offset 0, or keep them"
         )
         raise GapError(*partition, cause, claim.offset)
 

@@ -7,7 +7,7 @@ that the group assigns belong those with the same number. So they always have th
 import math
 import time
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from threading import Event
 from typing import Any
 from uuid import uuid4
@@ -95,7 +95,7 @@ class KafkaCluster:
         self._reading = {**connection, **FIXED, "group.id": group, "auto.offset.reset": "earliest"}
         self._retries = Consumer(self._reading)
         self._source_resets = ResetDetector(self._source, group, self._awaited_commits, self._on_deleted)
-        self._retry_resets = ResetDetector(self._retries, group, self._awaited_commits, self._on_deleted)
+        self._retry_resets = ResetDetector(self._retries, group, self._awaited_commits, self._on_deleted, is_transactional=True)
         name = config.get("group.instance.id") or uuid4().hex
         transactional = {"transactional.id": f"{group}.retries.{name}", **common}
         self._transactions = TransactionalProducer(transactional, self._committed)
@@ -120,15 +120,15 @@ class KafkaCluster:
         def chains(partitions: Sequence[TopicPartition]) -> list[ChainId]:
             return [(tp.topic, tp.partition) for tp in partitions]
 
-        def forgotten(partitions: Sequence[TopicPartition]) -> list[ChainId]:
+        def give_up(notify: Callable[[Sequence[ChainId]], None], partitions: Sequence[TopicPartition]) -> None:
+            notify(chains(partitions))  # the worker's last commit needs `past_markers`
             self._source_resets.forget(partitions)
-            return chains(partitions)
 
         self._source.subscribe(
             list(self._topics),
             on_assign=lambda _consumer, partitions: worker.on_assigned(chains(partitions)),
-            on_revoke=lambda _consumer, partitions: worker.on_revoked(forgotten(partitions)),
-            on_lost=lambda _consumer, partitions: worker.on_lost(forgotten(partitions)),
+            on_revoke=lambda _consumer, partitions: give_up(worker.on_revoked, partitions),
+            on_lost=lambda _consumer, partitions: give_up(worker.on_lost, partitions),
         )
 
     def close(self) -> None:
@@ -197,7 +197,7 @@ class KafkaCluster:
 
     def _on_deleted(self, deleted: RecordsDeleted) -> None:
         if not self._skip_deleted:
-            raise RetriesError(f"{deleted}; Handler(skip_deleted=True) continues without them") from deleted
+            raise RetriesError(deleted.with_remedies("Handler(skip_deleted=True)")) from deleted
         log.warning("%s", deleted)
 
     def _topic_ids(self, topics: Sequence[str]) -> dict[str, str]:

@@ -188,8 +188,13 @@ class RetryWorker:
         """Try to commit the finished records, with the notes of a clean stop, and release these chains."""
         for spot, state in self._places.items():
             # If the handler ends the process, the note about its record remains.
-            if spot[:2] in chains and state.is_noted and state.position is not None and spot != self._handling:
-                self._positions[spot] = GroupOffset(state.position.offset)
+            if spot[:2] not in chains or state.position is None or spot == self._handling:
+                continue
+            offset = self._cluster.past_markers(spot, state.position.offset)
+            if state.is_noted:
+                self._positions[spot] = GroupOffset(offset)
+            elif offset != state.position.offset:
+                self._positions[spot] = state.position._replace(offset=offset)
         try:
             self._commit_once()
         except Unready as error:

@@ -2,7 +2,11 @@
 
 import asyncio
 import logging
+import re
+import shlex
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import partial
 
 import pytest
@@ -12,13 +16,20 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.records import tombstones
+from quorumlog.admin.records import continuity, tombstones
+from quorumlog.admin.records.positions import ENDLESS, Span
+from quorumlog.admin.records.resets import ResetDetector
 from quorumlog.admin.records.tombstones import Hole, Purges, holes_in
+from quorumlog.cli import tail as tailing
 from quorumlog.cli.consume import consume
+from quorumlog.cli.kafka_tools import consumer as console_consumer
+from quorumlog.cli.kafka_tools.arguments import parse
 from quorumlog.clients import once, retries
 from quorumlog.clients.projections import Projection, ProjectionError, View, ViewError, drop, versions_of
 from quorumlog.clients.retries import worker
+from quorumlog.clients.retries.names import retry_topic
 from quorumlog.testing import Cluster
+from tests.mirror.operating import run
 from tests.support.losing import producer_of, send, transact
 from tests.support.waiting import wait_until
 
@@ -65,6 +76,11 @@ def committed(cluster, group):
         return [commit.offset for commit in admin.groups.commits([group])[group].values()]
 
 
+def commit(cluster, group, topic, offset):
+    with Admin(cluster.bootstrap_servers) as admin:
+        admin.groups.commit(group, {TopicPartition(topic, 0): offset})
+
+
 def run_consume(cluster, topic, *options):
     return CliRunner().invoke(
         consume, [topic, "-b", cluster.bootstrap_servers, "--group", topic, "--format", "{value}", *options]
@@ -86,8 +102,7 @@ def test_consume_stops_a_group_at_deleted_records_unless_told_to_continue(cluste
 
 def test_consume_stops_a_group_whose_offset_is_beyond_the_log(cluster):
     send(cluster, topic := cluster.create_topic(partitions=1), "a")
-    with Admin(cluster.bootstrap_servers) as admin:
-        admin.groups.commit(topic, {TopicPartition(topic, 0): 9})
+    commit(cluster, topic, topic, 9)
     refused = run_consume(cluster, topic, "-e", "--skip-deleted")
     assert f"quorumlog groups reset {topic} --topic {topic}:0" in str(refused.exception)
 
@@ -104,8 +119,40 @@ def test_compaction_and_deleted_markers_are_no_gap_for_a_group(cluster):
     assert (result.exit_code, result.stdout) == (0, "b\n")
 
 
-def handle_until(cluster, topic, last, **options):
-    handler = retries.Handler(topic, delays=[], **options)
+def test_the_error_at_a_deleted_marker_names_the_reset_that_passes_it(cluster):
+    transact(cluster, topic := cluster.create_topic(partitions=1), "a")
+    commit(cluster, topic, topic, 1)
+    delete_before(cluster, topic, 2)
+    send(cluster, topic, "b")
+    message = str(run_consume(cluster, topic, "-e").exception)
+    assert "may have been the marker of a transaction" in message
+    run(cluster, *shlex.split(re.search("`quorumlog (.*)`", message)[1]), "--yes")
+    assert run_consume(cluster, topic, "-e").stdout == "b\n"
+
+
+def test_tail_stops_at_deleted_records_unless_told_to_continue(cluster, monkeypatch):
+    send(cluster, topic := cluster.create_topic(partitions=1), "a", "b", "c")
+    delete_before(cluster, topic, 2)
+    monkeypatch.setattr(tailing, "spans", lambda *_, **__: {TopicPartition(topic, 0): Span(0, 3)})  # from before the deletion
+    words = [topic, "-b", cluster.bootstrap_servers, "--format", "{value}"]
+    refused = CliRunner().invoke(tailing.tail, words)
+    assert str(refused.exception).endswith("deleted offsets 0 to 1 before they were read; --skip-deleted continues without them")
+    continued = CliRunner().invoke(tailing.tail, [*words, "--skip-deleted"])
+    assert (continued.exit_code, continued.stdout) == (0, "c\n")
+    assert "deleted offsets 0 to 1" in continued.stderr
+
+
+def test_the_console_consumer_skips_deleted_records_of_a_partition(cluster, monkeypatch, capfd):
+    send(cluster, topic := cluster.create_topic(partitions=1), "a", "b", "c")
+    delete_before(cluster, topic, 2)
+    monkeypatch.setattr(console_consumer, "open_spans", lambda *_, **__: {TopicPartition(topic, 0): Span(0, ENDLESS)})
+    words = f"--bootstrap-server {cluster.bootstrap_servers} --topic {topic} --partition 0 --offset 0 --max-messages 1"
+    assert console_consumer.run(parse(console_consumer.SYNTAX, words.split())) == 0
+    assert capfd.readouterr().out == "c\n"
+
+
+def handle_until(cluster, topic, last, delays=(), **options):
+    handler = retries.Handler(topic, delays=delays, **options)
     handled = []
 
     @handler.on(topic)
@@ -128,21 +175,83 @@ def test_a_handler_stops_at_deleted_records_unless_told_to_continue(cluster):
     assert handle_until(cluster, topic, b"c", skip_deleted=True) == [b"c"]
 
 
-def test_an_idle_handler_commits_past_the_marker_of_a_transaction(cluster, monkeypatch):
-    monkeypatch.setattr(worker, "REFRESH_S", 0.0)
-    transact(cluster, topic := cluster.create_topic(partitions=1), "a")
-    handler = retries.Handler(topic, delays=[])
+@contextmanager
+def running_handler(cluster, topic, delays=()):
+    handler = retries.Handler(topic, delays=delays)
     handler.on(topic)(lambda _record: None)
-
-    async def main():
-        serving = asyncio.create_task(handler.serve(settings_of(cluster)))
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(handler.run, settings_of(cluster))
         try:
-            await asyncio.to_thread(wait_until, lambda: committed(cluster, topic) == [2])
+            yield running
         finally:
             handler.stop()
-            await serving
+        running.result(60)
 
-    asyncio.run(main())
+
+def test_an_idle_handler_commits_past_markers_and_aborted_records(cluster, monkeypatch):
+    monkeypatch.setattr(worker, "REFRESH_S", 0.0)
+    transact(cluster, topic := cluster.create_topic(partitions=1), "a")
+    with running_handler(cluster, topic):
+        wait_until(lambda: committed(cluster, topic) == [2])
+        transact(cluster, topic, "b", commit=False)
+        wait_until(lambda: committed(cluster, topic) == [4])
+
+
+@pytest.mark.parametrize("is_handled", [False, True])
+def test_a_stopping_handler_commits_past_the_marker(cluster, monkeypatch, is_handled):
+    transact(cluster, topic := cluster.create_topic(partitions=1), "a")
+    if is_handled:
+        commit(cluster, topic, topic, 1)
+    offsets = []
+    checked = ResetDetector.checked
+
+    def noting(detector, messages):
+        offsets.extend(message.offset() for message in messages)
+        return checked(detector, messages)
+
+    monkeypatch.setattr(ResetDetector, "checked", noting)
+    with running_handler(cluster, topic):
+        wait_until(lambda: 2 in offsets, "the handler is at the end")
+    assert committed(cluster, topic) == [2]
+
+
+def test_a_handler_stops_if_its_topic_is_created_again(cluster, monkeypatch):
+    monkeypatch.setattr(continuity, "TOPICS_EVERY_S", 0.0)
+    send(cluster, topic := cluster.create_topic(partitions=1), "a")
+    with pytest.raises(retries.RetriesError, match="was deleted, and created again"), running_handler(cluster, topic) as running:
+        wait_until(lambda: committed(cluster, topic) == [1])
+        cluster.delete_topic(topic)
+        send(cluster, cluster.create_topic(topic, partitions=1), "b", "c")
+        wait_until(running.done, "the handler has stopped")
+
+
+def with_handled_retry(cluster):
+    """Return a topic and its retry topic, in which the group's offset is that of a marker, as release 0.6 leaves it."""
+    send(cluster, topic := cluster.create_topic(partitions=1), "a")
+    handle_until(cluster, topic, b"a", delays=[1])
+    transact(cluster, retried := retry_topic(topic, topic, 1), "handled")
+    commit(cluster, topic, retried, 1)
+    return topic, retried
+
+
+@pytest.mark.parametrize("has_next", [False, True])
+def test_a_deleted_marker_of_a_retry_topic_is_no_gap(cluster, monkeypatch, has_next):
+    topic, retried = with_handled_retry(cluster)
+    delete_before(cluster, retried, 2)
+    if has_next:
+        transact(cluster, retried, "b")
+    monkeypatch.setattr(worker, "REFRESH_S", 0.0)
+    with running_handler(cluster, topic, delays=[1]) as running:
+        wait_until(lambda: running.done() or sorted(committed(cluster, topic)) == [1, 4 if has_next else 2])
+
+
+def test_a_deleted_record_of_a_retry_topic_is_a_gap(cluster):
+    topic, retried = with_handled_retry(cluster)
+    commit(cluster, topic, retried, 2)
+    transact(cluster, retried, "lost")
+    delete_before(cluster, retried, 3)
+    with pytest.raises(retries.RetriesError, match=f"deleted offsets 2 to 2 .* --topic {retried}:0 --to 3`"):
+        handle_until(cluster, topic, b"never", delays=[1])
 
 
 def read_once(cluster, engine, topic, last):
@@ -216,6 +325,41 @@ def test_once_stops_if_a_tombstone_may_be_gone(engine, read):
         assert read(b"ed") == [b"ed"], "a restart remembers which holes are older than the move"
 
 
+def test_once_cannot_tell_a_removed_marker_from_a_tombstone(engine):
+    with Cluster(nodes=1) as cluster:
+        send(cluster, topic := cluster.create_topic(partitions=1, configs=COMPACTED), "ann")
+        read_once(cluster, engine, topic, b"ann")
+        transact(cluster, topic, "bob")
+        send(cluster, topic, "bob", "cy")
+        for _ in range(3):  # the record goes, the marker gets its horizon, and the marker goes
+            compact(cluster, topic)
+            cluster.advance(3 * DAY_S)
+        compact(cluster, topic)
+        cluster.heal()
+        with pytest.raises(once.GapError, match=r"offsets 1 to 2 .* a tombstone or a transaction's marker"):
+            read_once(cluster, engine, topic, b"cy")
+
+
+def test_a_new_reader_needs_no_tombstone_that_was_purged_before_the_leader_copied_the_log(cluster, monkeypatch):
+    partition = TopicPartition(cluster.create_topic(partitions=1, configs=COMPACTED), 0)
+    state = {"partition": 0, "last_run_ms": 0, "cleaned_to": 0, "purged_to": 6}
+    with Admin(cluster.bootstrap_servers) as admin:
+        monkeypatch.setattr(admin.configs, "state", lambda *_, **__: [state])
+        inspector = tombstones.PurgeInspector(admin)
+        assert inspector.suspect(partition, [Hole(range(4, 8), 0)], harmless_to=inspector.harmless_to(partition)) is None
+
+
+def test_the_requests_about_purges_serve_all_partitions_and_batches(cluster, monkeypatch):
+    monkeypatch.setattr(tombstones, "CACHE_S", DAY_S)
+    topic = cluster.create_topic(partitions=3, configs=COMPACTED)
+    with Admin(cluster.bootstrap_servers) as admin:
+        inspector = tombstones.PurgeInspector(admin)
+        inspector.harmless_to(TopicPartition(topic, 0))
+        monkeypatch.setattr(admin.transport, "send", lambda key, *_, **__: pytest.fail(f"another request: {key}"))
+        for number in range(3):
+            assert inspector.suspect(TopicPartition(topic, number), [Hole(range(1), 0)], harmless_to=0) is None
+
+
 def test_a_hole_is_suspect_below_the_purges_or_else_before_an_old_record():
     holes = list(holes_in(range(2, 9), [(2, 10), (4, 20), (7, 40)]))
     assert holes == [Hole(range(3, 4), 20), Hole(range(5, 7), 40), Hole(range(8, 9), None)]
@@ -234,12 +378,14 @@ def test_the_clock_decides_on_a_cluster_without_the_report(cluster, monkeypatch)
         assert inspector.suspect(partition, holes, harmless_to=inspector.harmless_to(partition)) == range(5, 7)
 
 
-def test_a_reader_that_may_not_see_the_settings_is_warned_once(cluster, monkeypatch, caplog):
+def test_a_reader_that_may_not_see_the_settings_is_warned_at_the_first_hole(cluster, monkeypatch, caplog):
     monkeypatch.setattr(tombstones, "if_permitted", lambda _request: None)
     partition = TopicPartition("secret", 0)
     with Admin(cluster.bootstrap_servers) as admin, caplog.at_level(logging.WARNING):
         inspector = tombstones.PurgeInspector(admin)
         assert inspector.harmless_to(partition) == 0
+        assert inspector.suspect(partition, [], harmless_to=0) is None
+        assert not caplog.text
         assert [inspector.suspect(partition, [Hole(range(1), 0)], harmless_to=0) for _ in range(2)] == [None, None]
     assert caplog.text.count("DESCRIBE_CONFIGS") == 1
 
