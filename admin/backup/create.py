@@ -17,6 +17,7 @@ from quorumlog.admin.permissions import has_cluster_permission
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
+from quorumlog.admin.records.tombstones import may_be_purged
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.topics import EARLIEST
 from quorumlog.admin.units import size_text
@@ -482,12 +483,15 @@ class Creation:
         self._settings.inherited[name] = {key: values[key] for key in CLUSTER_NAMES if key in described and key not in settings}
         is_compacted = "compact" in values["cleanup.policy"]
         # Compaction removes a tombstone delete.retention.ms after the values before it. A run that comes later would never see
-        # that the key was deleted. Half of the time is left for this run to read the topic.
+        # that the key was deleted.
         limits_ms = [int(each["delete.retention.ms"]) for each in (old_values, values) if "compact" in each["cleanup.policy"]]
         tombstones_ms = min(limits_ms, default=None)
         topic = old or TopicCopy(name, topic_id, read_ms=now_ms)
-        age_ms = abs(now_ms - topic.read_ms)  # a run whose clock was far ahead can be of any age
-        replaces = topic.records > 0 and tombstones_ms is not None and age_ms > tombstones_ms // 2
+        replaces = (
+            topic.records > 0
+            and tombstones_ms is not None
+            and may_be_purged(complete_ms=topic.read_ms, retention_ms=tombstones_ms, now_ms=now_ms)
+        )
         if replaces:
             self._missing_spans(topic, is_continued=False)  # the new copy must continue the old one
             topic = generations.successor(topic)
