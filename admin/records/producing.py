@@ -284,13 +284,15 @@ def _size_max(admin: Admin, topic: str) -> int | None:
 
 def _hindrance(admin: Admin, topic: str) -> str | None:
     """Return why the topic cannot take records, as far as the quorum, the disks and its replicas show it, or None."""
+    from quorumlog.admin.logs import full_disks  # `produce` starts faster without it
+
     if reason := clients.complaint(admin.servers):
         return reason
     try:
         described = admin.topics.find(topic)
     except AdminError as error:
         return str(error)
-    full = _full_nodes(admin)
+    full, _ = full_disks(admin.logs)
     for partition in described.partitions if described is not None else ():
         if partition.leader is None:
             return f"partition {partition.number} has no leader"
@@ -299,14 +301,6 @@ def _hindrance(admin: Admin, topic: str) -> str | None:
         if len(partition.in_sync) < len(partition.replicas):
             return f"{len(partition.in_sync)} of {len(partition.replicas)} replicas of partition {partition.number} are in sync"
     return None if described is not None else f"there is no topic {topic!r}"
-
-
-def _full_nodes(admin: Admin) -> set[int]:
-    """Return the nodes whose disks refuse records, as far as they respond and the user may know."""
-    try:
-        return {directory.node for directory in admin.logs.directories(()) if directory.is_full}
-    except AdminError:
-        return set()
 
 
 def _reason(admin: Admin, topic: str, delivery: Delivery) -> str:
