@@ -6,6 +6,7 @@ Kafka's protocol accepts them all, and so does the node. Each function returns w
 import re
 
 from quorumlog.admin.acls import WILDCARD, Acl, PatternType, ResourceType
+from quorumlog.admin.quotas import EACH, Entity
 from quorumlog.security.authorizer import address_of
 
 
@@ -19,6 +20,17 @@ def of_acl(acl: Acl) -> str | None:
         or _of_resource(acl)
         or (None if acl.host == WILDCARD else of_address(acl.host))
     )
+
+
+def of_quota_entity(entity: Entity) -> str | None:
+    """Describe a likely mistake in the names of a quota's entity, such as a wildcard, or return None."""
+    checks = {"user": of_user, "client-id": of_name, "ip": of_address}
+    for kind, name in entity.items():
+        if name in ("*", "<default>", EACH):
+            return f"{name} is no wildcard in a quota; --{kind}-default means each one"
+        if name is not None and (problem := checks[kind](name)):
+            return problem
+    return None
 
 
 def of_user(name: str) -> str | None:

@@ -9,9 +9,9 @@ from typing import Any
 import yaml
 
 from quorumlog.admin.acls import WILDCARD, Acl, PatternType, ResourceType
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.diagnosis.access import word_of
 from quorumlog.admin.errors import AdminError, InvalidInput
-from quorumlog.admin.quota_spelling import misspelling
 from quorumlog.admin.quotas import BYTE_RATES, as_node_knows
 from quorumlog.admin.schemas.choice import NotNamed
 from quorumlog.admin.schemas.registry import each
@@ -136,7 +136,7 @@ def _entity(entity: QuotaEntity) -> Entry:
     entry: Entry = {}
     for kind, name in entity:
         entry |= {f"{ENTITY_KEYS[kind]}_default": True} if name is None else {ENTITY_KEYS[kind]: name}
-    if misspelling(dict(entity)) or as_node_knows(dict(entity)) != dict(entity):
+    if spelling.of_quota_entity(dict(entity)) or as_node_knows(dict(entity)) != dict(entity):
         entry["as_written"] = True
     return entry
 

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from quorumlog.admin import Admin
-from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.quotas import EACH, KEYS, TYPES, Entity, Limit, Quotas, as_node_knows, value_of
 from quorumlog.cli.access.spelling import as_written_option, refuse_misspelling
 from quorumlog.cli.aliases import AliasedGroup
@@ -87,7 +87,7 @@ def set_quotas(limits: tuple[tuple[str, float], ...], as_written: bool, admin: A
     entity = _required_entity(options)
     if not as_written:
         entity = as_node_knows(entity)
-        refuse_misspelling(misspelling(entity))
+        refuse_misspelling(spelling.of_quota_entity(entity))
     admin.quotas.alter(entity, dict(limits))
     click.echo(f"{_title(entity)}: {', '.join(f'{key} {value:.15g}' for key, value in limits)}")
 

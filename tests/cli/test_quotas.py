@@ -3,7 +3,7 @@
 import click
 import pytest
 
-from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.cli.access.quotas import as_node_knows, entity_of, limit_of
 from quorumlog.cli.access.spelling import refuse_misspelling
 
@@ -46,4 +46,4 @@ def test_users_and_addresses_get_the_names_that_the_node_compares() -> None:
 @pytest.mark.parametrize("entity", [{"user": "*"}, {"user": "<default>"}, {"user": ""}, {"client-id": "app*"}, {"ip": "0.0.0.0"}])
 def test_a_quota_that_would_match_no_client_is_refused(entity: dict[str, str]) -> None:
     with pytest.raises(click.UsageError, match="--as-written"):
-        refuse_misspelling(misspelling(entity))
+        refuse_misspelling(spelling.of_quota_entity(entity))

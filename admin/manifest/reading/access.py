@@ -7,7 +7,6 @@ from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.grants import TYPES, WORDS, Resource, acls_for, principal, without_meaning
 from quorumlog.admin.manifest.model import DeclaredQuotas, QuotaEntity
-from quorumlog.admin.quota_spelling import misspelling
 from quorumlog.admin.quotas import as_node_knows, value_of
 from quorumlog.admin.suggest import unknown
 from quorumlog.metadata.access.acls import check_acl
@@ -102,7 +101,7 @@ def read_quotas(node: Node) -> tuple[QuotaEntity, DeclaredQuotas]:
         raise Mistake(node.line, "an address has quotas of its own: write `ip` without `user` and `client_id`")
     if not _is_set(entries, "as_written"):
         entity = dict(as_node_knows(entity))
-        _refuse_misspelling(misspelling(entity), node.line)
+        _refuse_misspelling(spelling.of_quota_entity(entity), node.line)
 
     allowed = IP_QUOTA_KEYS if "ip" in entity else CLIENT_QUOTA_KEYS
     limits = {key: _limit(key, value) for key, value in entries.items() if key in (*CLIENT_QUOTA_KEYS, *IP_QUOTA_KEYS)}

@@ -8,7 +8,7 @@ from fastapi import APIRouter
 from pydantic import Field
 
 from quorumlog.admin import InvalidInput, NotFound
-from quorumlog.admin.quota_spelling import misspelling
+from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.quotas import Entity, as_node_knows, value_of
 from quorumlog.web.console.api.common import Body, Viewing
 
@@ -67,7 +67,7 @@ def set_quota(viewer: Viewing, wanted: NewQuota) -> Quota:
         raise InvalidInput(f"a quota must be a number above 0, not {wanted.value!r}")
     if not wanted.as_written:
         entity = as_node_knows(entity)
-        refuse_misspelling(misspelling(entity))
+        refuse_misspelling(spelling.of_quota_entity(entity))
     viewer.admin.quotas.alter(entity, {wanted.key: value})
     return Quota(dict(entity), wanted.key, _text(value))
 
