@@ -57,7 +57,7 @@ from .retention import CLUSTER_NAMES
 from .rules import add_rules
 from .settings import read_settings
 from .source import checked_source, id_of, implied_source
-from .subscriptions import read_subscriptions
+from .subscriptions import read_subscriptions, with_hidden_urls
 from .tenants import read_tenants
 
 __all__ = ["Creation"]
@@ -619,6 +619,9 @@ class Creation:
         self._settings.resources = read_settings(self._admin, self._brokers, groups, self._note_unreadable)
         self._settings.tenants = read_tenants(self._admin)
         self._settings.subscriptions = read_subscriptions(self._admin)
+        if hidden := with_hidden_urls(self._settings.subscriptions):
+            message = f"the URLs of the subscriptions {join_limited(hidden)}: they need ALTER_CONFIGS on their groups"
+            self._note(Omission("unreadable", message, is_loss=True), self.left_out[CLUSTER])
         for node in map(str, self._down_brokers):
             self._note_unreadable(f"broker {node} is down: the backup has its settings only if an earlier run has read them")
             if node in earlier:

@@ -16,7 +16,7 @@ from quorumlog.admin.subscriptions.stored import (
     subscription_names,
     visible_subscriptions,
 )
-from quorumlog.metadata.configs.subscription import ID, OWNER, PAUSED, STATE, TOPIC, TOPIC_ID
+from quorumlog.metadata.configs.subscription import HIDDEN_PATH, ID, OWNER, PAUSED, STATE, TOPIC, TOPIC_ID, URL
 
 Subscriptions = dict[str, dict[str, str]]  # their settings, by name
 
@@ -24,6 +24,11 @@ Subscriptions = dict[str, dict[str, str]]  # their settings, by name
 def read_subscriptions(admin: Admin) -> Subscriptions:
     """Return the settings of each push subscription that the user may see, without secrets."""
     return {subscription.name: _settings(subscription) for subscription in if_offered(lambda: visible_subscriptions(admin)) or ()}
+
+
+def with_hidden_urls(subscriptions: Subscriptions) -> list[str]:
+    """Return the names of the subscriptions whose whole URL the user may not see."""
+    return [name for name, settings in subscriptions.items() if settings[URL].endswith(HIDDEN_PATH)]
 
 
 def _settings(subscription: StoredSubscription) -> dict[str, str]:

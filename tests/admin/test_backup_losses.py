@@ -91,6 +91,15 @@ def test_a_restore_leaves_no_denial_behind(cluster, other, tmp_path):
     assert values(cluster, "orders") == values(other, "orders") == "abc"
 
 
+def test_a_backup_without_the_url_of_a_subscription_is_not_complete(tmp_path):
+    with Cluster(nodes=1, settings={"authorization": "acl", "allow_everyone_if_no_acl_found": "true"}) as cluster:
+        cluster.create_topic("orders")
+        ask(cluster, "subscriptions create billing --topic orders --url https://receiver.invalid/token")
+        ask(cluster, "acls create --user ANONYMOUS --operation read --operation describe-configs --resource group:billing")
+        assert "the URLs of the subscriptions billing" in ask(cluster, f"backup create {tmp_path}", status=1).stderr
+        assert "/token" not in (tmp_path / "settings.json").read_text()
+
+
 def register(cluster, subject, schema):
     return registry(cluster, f"/subjects/{subject}/versions", {"schema": schema})["id"]
 

@@ -87,9 +87,11 @@ async def copy_subscriptions(cycle: SyncCycle) -> None:
         if topic in topics and settings.get(subscription.TOPIC_ID) == str(image.mirrored[topic].source_id):
             if name not in secrets:
                 cycle.differences.append(
-                    f"subscription {name}: its secret needs READ and ALTER_CONFIGS on its group at the source"
+                    f"subscription {name}: its secret and its URL need READ and ALTER_CONFIGS on its group at the source"
                 )
             overrides = {subscription.TOPIC_ID: str(image.topics[topic].topic_id), subscription.STATE: subscription.PAUSED}
+            if existing and settings[subscription.URL] == subscription.with_hidden_path(existing[subscription.URL]):
+                overrides[subscription.URL] = existing[subscription.URL]  # the user could see it when it was copied
             theirs[name] = _without_reports(settings) | overrides | secrets.get(name, {})
             if existing.get(subscription.ID) not in (None, settings.get(subscription.ID)):
                 del theirs[name]  # the source has created it again, so it is deleted first

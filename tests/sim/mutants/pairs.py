@@ -17,7 +17,7 @@ PAIRS: tuple[Mutant, ...] = (
         name="rehearsal-fences",
         breaks="A rehearsal leaves the primary writable.",
         needs="A failover as a rehearsal.",
-        edits=(edit("quorumlog.admin.mirrors.ending:_will_fence", ("return bool(fences)", "return can_fence")),),
+        edits=(edit("quorumlog.admin.mirrors.ending:_will_fence", ("return bool(fences)", "return status.is_standby")),),
         seeds=6,
         judge="switch",
     ),
