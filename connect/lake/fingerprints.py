@@ -13,7 +13,7 @@ from confluent_kafka import Message
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.records.history import NO_EPOCH, StoredPosition
 from quorumlog.admin.records.positions import Span
-from quorumlog.admin.records.reading import Reader, low_memory_settings
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader, low_memory_settings
 
 NO_TOPIC_ID = UUID(int=0)
 Fingerprint = tuple[int, int]  # an offset, and a checksum of its record
@@ -40,7 +40,8 @@ def diverged_partitions(admin: Admin, topic: str, known: Mapping[int, Fingerprin
         for partition, offset in offsets.items()
         if logs[partition].start <= offset < logs[partition].end
     }
-    with Reader(admin.servers, low_memory_settings(admin.servers), needed={"isolation.level": "read_uncommitted"}) as reader:
+    settings = low_memory_settings(admin.servers) | SKIPS_DELETED
+    with Reader(admin.servers, settings, needed={"isolation.level": "read_uncommitted"}) as reader:
         current = {record.partition() or 0: fingerprint_of(record) for record in reader.read(spans)}
     shorter = [partition.partition for partition, offset in offsets.items() if logs[partition].end <= offset]
     return sorted([*shorter, *(number for number, fingerprint in current.items() if fingerprint != known[number])])
