@@ -40,6 +40,8 @@ class Incompatibility:
     path: str  # the path in the reader's schema
     description: str  # with {place}, {detail}, and {reader} and {writer} for "new" and "old", or the other way round
     detail: str = ""
+    field: str = ""  # the name of the innermost field that it concerns
+    types: tuple[str, str] | None = None  # if a type has changed: the reader's and the writer's, in words
 
     def text(self, *, reader: str, writer: str) -> str:
         """Format the reason as Confluent's registry does. `reader` and `writer` are the words for the two schemas."""

@@ -39,7 +39,6 @@ WORDS = {
 OTHERS = ("it cannot read data of {version}: {text}", "{version} cannot read data of it: {text}")
 GENERAL = re.compile(r"^The \{reader\} schema .* at path '\{place\}': ")  # says the same as OTHERS
 CHANGE = re.compile(r"(.+) is now (.+)")
-TYPES = re.compile(r"reader type: (\w+) not compatible with writer type: (\w+)")
 NAMES = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 
@@ -192,7 +191,8 @@ def compared(new: Schema, version: RegisteredVersion, state: RegistryState, name
 def _unreadable(new: Schema, reader: ParsedSchema, writer: ParsedSchema, name: str, *, is_reader: bool) -> list[Problem]:
     """Return the reasons why `reader` cannot read data of `writer`. `is_reader` says whether the new schema is the reader."""
     try:
-        return [_problem(new, incompatibility, name, is_reader=is_reader) for incompatibility in reader.incompatibilities(writer)]
+        problems = (_problem(new, found, name, is_reader=is_reader) for found in reader.incompatibilities(writer))
+        return list(dict.fromkeys(problems))  # several branches of a union can have the same one
     except (ValueError, RecursionError) as error:
         reason = TOO_DEEP if isinstance(error, RecursionError) else error
         return [Problem(INVALID_SCHEMA, f"it cannot be compared with {name}: {reason}", 1)]
@@ -209,9 +209,10 @@ def _problem(new: Schema, incompatibility: Incompatibility, version: str, *, is_
     text = words.format(
         version=version, detail=incompatibility.detail[:DETAIL_MAX], text=_text(incompatibility, is_reader=is_reader)
     )
-    if types := TYPES.fullmatch(incompatibility.detail):
-        now, before = types.groups() if is_reader else types.groups()[::-1]
-        text = f"the type is now {now.lower()}, and was {before.lower()} in {version}"
+    if incompatibility.types:
+        now, before = incompatibility.types if is_reader else incompatibility.types[::-1]
+        of_field = f" of the field {incompatibility.field}" if incompatibility.field else ""
+        text = f"the type{of_field} is now {now[:DETAIL_MAX]}, and was {before[:DETAIL_MAX]} in {version}"
     return Problem(incompatibility.kind, text, line_of(new.text, new.type, path))
 
 

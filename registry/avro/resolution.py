@@ -15,12 +15,14 @@ The rules are in the section "Schema Resolution" of Avro's specification.
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from itertools import chain, islice
 
 from ..parsed import REASONS_MAX, Effort, Incompatibility, TooMuchWork
 from .types import AvroError, AvroField, AvroType, Name
 
 FieldPath = tuple[str, ...]
+BRANCHES_NAMED = 5
 STEPS_MAX = 400_000  # about twice as many as the largest schema needs with itself
 
 # For a reader's type: the other types of a writer that it can read.
@@ -36,7 +38,7 @@ PROMOTIONS = {
 def incompatibilities(reader: AvroType, writer: AvroType) -> list[Incompatibility]:
     """Return the reasons why the reader cannot read some data of the writer; empty if there are none. Raises AvroError."""
     try:
-        return _Resolution().compare(reader, writer, ())
+        return list(_named(_Resolution().compare(reader, writer, ()), "", reader, writer))
     except TooMuchWork:
         raise AvroError(f"Comparing the schemas needs more than {STEPS_MAX} steps.") from None
 
@@ -145,12 +147,27 @@ class _Resolution:
                 "names in the {writer} schema", field.name,
             )  # fmt: skip
         elif matches:
-            yield from self.compare(field.type, matches[0].type, (*place, "type"))
+            found = self.compare(field.type, matches[0].type, (*place, "type"))
+            yield from _named(found, field.name, field.type, matches[0].type)
         elif field.default is None:
             yield _incompatible(
                 "READER_FIELD_MISSING_DEFAULT_VALUE", place, "The field '{detail}' at path '{place}' in the {reader} schema has "
                 "no default value and is missing in the {writer} schema", field.name,
             )  # fmt: skip
+
+
+def _named(found: list[Incompatibility], field: str, reader: AvroType, writer: AvroType) -> Iterator[Incompatibility]:
+    """Yield the incompatibilities of a field. A changed type gets its name and both whole types, unless it has inner ones."""
+    for reason in found:
+        is_unnamed = reason.kind in ("TYPE_MISMATCH", "MISSING_UNION_BRANCH") and reason.types is None
+        yield replace(reason, field=field, types=(_in_words(reader), _in_words(writer))) if is_unnamed else reason
+
+
+def _in_words(schema: AvroType) -> str:
+    """Describe a type, such as "null or string" or "array of long"."""
+    if schema.kind == "union":
+        return " or ".join(map(_in_words, schema.inner[:BRANCHES_NAMED])) + " or others" * (len(schema.inner) > BRANCHES_NAMED)
+    return f"{schema.kind} of {_in_words(schema.inner[0])}" if schema.inner else schema.full_name
 
 
 def _kind(schema: AvroType) -> str:

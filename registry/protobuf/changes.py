@@ -6,8 +6,10 @@ with the same encoding. A field may enter a `oneof` only alone: of several that 
 
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescriptor, OneofDescriptor
+from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
 from ..parsed import Incompatibility
 
@@ -21,6 +23,7 @@ ENCODINGS = {
     FieldDescriptor.TYPE_STRING: "bytes", FieldDescriptor.TYPE_BYTES: "bytes",
     FieldDescriptor.TYPE_MESSAGE: "message", FieldDescriptor.TYPE_GROUP: "group",
 }  # fmt: skip
+TYPE_NAMES: dict[int, str] = {number: name.removeprefix("TYPE_").lower() for name, number in FieldDescriptorProto.Type.items()}
 PACKED = frozenset({"integer", "signed", "fixed 32", "fixed 64", "float", "double"})  # a list is one field in the data
 
 
@@ -90,7 +93,9 @@ class _Comparison:
         old = ENCODINGS[writer.type]
         if new != old:
             is_scalar = reader.message_type is None and writer.message_type is None
-            yield _different("FIELD_SCALAR_KIND_CHANGED" if is_scalar else "FIELD_KIND_CHANGED", place, f"{old} is now {new}")
+            kind = "FIELD_SCALAR_KIND_CHANGED" if is_scalar else "FIELD_KIND_CHANGED"
+            types = _type_name(reader), _type_name(writer)
+            yield replace(_different(kind, place, f"{types[1]} is now {types[0]}"), field=reader.name, types=types)
         elif reader.message_type is not None and writer.message_type is not None:
             yield from self._type(reader.message_type, writer.message_type, place)
         elif reader.is_repeated != writer.is_repeated and new in PACKED:
@@ -121,6 +126,12 @@ def _entered(oneof: OneofDescriptor, writer: Descriptor, place: str) -> Iterator
         yield _different("FIELD_MOVED_TO_EXISTING_ONEOF", place, "its fields could be set together")
     elif len(by_old_oneof[""]) > 1:
         yield _different("MULTIPLE_FIELDS_MOVED_TO_ONEOF", place, f"{', '.join(by_old_oneof[''])} could be set together")
+
+
+def _type_name(field: FieldDescriptor) -> str:
+    """Return the type of a field as a schema writes it, such as int32 or shop.Order."""
+    named = field.message_type or field.enum_type
+    return str(named.full_name) if named else TYPE_NAMES[field.type]
 
 
 def _oneof(field: FieldDescriptor) -> OneofDescriptor | None:

@@ -137,7 +137,7 @@ def test_the_check_against_git_reports_the_same_problems_in_each_format(run: Run
     write(schemas, {"new.avsc": '"string"'})
     result = run("schema", "check", schemas, "--against", "HEAD")
     assert result.exit_code == 1
-    assert f"{schemas}/user.proto:5: user: it cannot read data of the schema in HEAD: integer is now bytes" in result.stdout
+    assert f"{schemas}/user.proto:5: user: the type of the field age is now string, and was int32" in result.stdout
     assert f"{schemas}/web/cart.schema.json:5: cart: it is not valid JSON Schema" in result.stdout
     assert result.stdout.count("\n") == 2 and "4 unchanged" not in result.stderr
 
@@ -169,11 +169,11 @@ def test_incompatibilities_are_explained_in_plain_sentences(run: Run, schemas: P
     write(schemas, {"orders-value.avsc": order().replace('"string"', '"int"').replace("Money", "long")})
     for level in ("backward", "forward"):
         shown = run("schema", "check", schemas, "--against", "HEAD", "--compatibility", level).stdout
-        assert "the type is now int, and was string in the schema in HEAD [TYPE_MISMATCH]" in shown
-        assert "the type is now long, and was record in the schema in HEAD" in shown
+        assert " is now int, and was string in the schema in HEAD [TYPE_MISMATCH]" in shown
+        assert "Money in the schema in HEAD" in shown
     write(schemas, {"orders-value.avsc": '"string"', "user.proto": USER.replace("  int32 age = 2;\n", "  string age = 2;\n")})
     shown = run("schema", "check", schemas, "--against", "HEAD", "--compatibility", "forward").stdout
-    assert "user.proto:5: user: the schema in HEAD cannot read data of it: integer is now bytes" in shown
+    assert "user.proto:5: user: the type of the field age is now string, and was int32" in shown
 
 
 def test_a_missing_git_revision_is_named(run: Run, schemas: Path) -> None:
