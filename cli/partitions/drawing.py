@@ -27,6 +27,8 @@ def draw(report: Mapping[str, Any], proposal: Sequence[str]) -> None:
         click.echo(f"and {len(partitions) - len(shown)} smaller ones; --output json shows them")
     if report["keys"]:
         _bars(("heaviest keys", "partition", "share", ""), [_key(row) for row in report["keys"]])
+    elif report["sampled"] and report["without_key"] < 1:
+        click.echo("no key stands out")
     if report["without_key"]:
         click.echo(f"without a key: {_percent(report['without_key'])}")
     if "fields" in report:
@@ -49,7 +51,7 @@ def _field(row: Mapping[str, Any]) -> Sequence[Any]:
     name = printable(row["field"]) + " (the key now)" * row["is_key"]
     heaviest = _percent(row["heaviest_share"])
     largest = _percent(row["largest_partition"])
-    return name, str(row["values"]), _short(row["heaviest"]), heaviest, largest, _bar(row["largest_partition"])
+    return name, f"~{row['values']}", _short(row["heaviest"]), heaviest, largest, _bar(row["largest_partition"])
 
 
 def _bars(columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:

@@ -75,6 +75,18 @@ def test_the_verdict_blames_the_same_key_when_keys_are_ranked_by_bytes() -> None
     assert "'frequent' alone makes up 99.5%" in report.verdict[1]
 
 
+def test_unique_keys_and_values_do_not_get_the_error_of_the_counters_as_their_share() -> None:
+    with Cluster(1) as cluster, Admin(cluster.bootstrap_servers) as admin:
+        cluster.create_topic("orders", partitions=2)
+        with Producer({"bootstrap.servers": cluster.bootstrap_servers}) as producer:
+            for number in range(5_000):
+                producer.produce("orders", json.dumps({"id": number}), str(number))
+            assert producer.flush(30) == 0
+        report = examine(admin, "orders", by_field=True)
+    assert report.keys == []
+    assert report.fields[0].heaviest_share == 1 / 5_000
+
+
 def test_the_proposed_key_is_an_identifier_that_spreads_the_load() -> None:
     """The proposed key is a recurring id, and not the current key, a unique field, an amount, a time or free text."""
     fields = Fields(6)

@@ -32,7 +32,7 @@ class Candidate:
     field: str
     values: int  # the estimated number of distinct values
     heaviest: str
-    heaviest_share: float
+    heaviest_share: float  # at least
     empty_share: float  # these records would have no key, and go to any partition
     largest_partition: float
     is_key: bool  # the records have this key now
@@ -110,13 +110,13 @@ class Fields:
 
 
 def _candidate(name: str, statistics: _Field, records: int, objects: int) -> Candidate:
-    (heaviest,) = statistics.values.heaviest(1)
+    (heaviest,) = statistics.values.certainly_heaviest(1)
     empty = records - statistics.values.total
     return Candidate(
         field=name,
         values=min(statistics.distinct(), statistics.values.total),
         heaviest=heaviest.item,
-        heaviest_share=heaviest.count / records,
+        heaviest_share=heaviest.certain_count / records,
         empty_share=empty / records,
         largest_partition=(max(statistics.partitions) + empty / len(statistics.partitions)) / records,
         is_key=statistics.keys == objects,

@@ -21,6 +21,11 @@ class Heavy[Item: Hashable]:
     count: int  # never less than the true one
     error: int  # and at most this much more
 
+    @property
+    def certain_count(self) -> int:
+        """The weight that the item has at least: what was counted since it got its counter."""
+        return self.count - self.error
+
 
 class SpaceSaving[Item: Hashable]:
     """An approximate counter of the heaviest items of a stream, with a fixed number of counters. `total` is exact."""
@@ -49,6 +54,10 @@ class SpaceSaving[Item: Hashable]:
         """Return the `count` items with the highest estimated weight, in descending order."""
         largest = heapq.nlargest(count, self._counts.items(), key=lambda entry: entry[1])
         return [Heavy(item, weight, self._errors[item]) for item, weight in largest]
+
+    def certainly_heaviest(self, count: int) -> list[Heavy[Item]]:
+        """Return the `count` items with the highest certain weight, in descending order."""
+        return heapq.nlargest(count, self.heaviest(self._capacity), key=lambda heavy: heavy.certain_count)
 
     def _drop_lightest(self) -> int:
         """Remove the item with the lowest count, and return that count."""

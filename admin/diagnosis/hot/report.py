@@ -138,7 +138,9 @@ def _report(topic: str, counts: Mapping[int, int], tally: _Tally) -> Report:
 
 
 def _heaviest(keys: SpaceSaving[tuple[bytes, int]], total: int) -> list[HeavyKey]:
-    return [_heavy_key(*heavy.item, _share(heavy.count, total)) for heavy in keys.heaviest(KEYS_SHOWN)]
+    """Return the heaviest keys with the shares that they have at least. A key whose count is mostly error is left out."""
+    proven = [heavy for heavy in keys.certainly_heaviest(KEYS_SHOWN) if heavy.certain_count > heavy.error]
+    return [_heavy_key(*heavy.item, _share(heavy.certain_count, total)) for heavy in proven]
 
 
 def _heavy_key(key: bytes, partition: int, share: float) -> HeavyKey:

@@ -18,7 +18,7 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class HeavyKey:
-    """One of the heaviest record keys, with its partition and its share of the sample."""
+    """One of the heaviest record keys, with its partition and the share of the sample that it has at least."""
 
     key: str
     partition: int

@@ -51,7 +51,7 @@ function Report({ by, ...report }) {
         hint=${`Sample: ${count(sampled)} of ${some(records, "record")}`}>
         <${Columns} ...${report} isHot=${isHot} weight=${(one) => (by === "bytes" ? one.bytes_share : one.share)} />
       <//>
-      <${Card} title="Heaviest keys" hint=${`Share of the ${unit} in the sample`}><${Keys} ...${report} /><//>
+      <${Card} title="Heaviest keys" hint=${`Share of the ${unit} in the sample, at least`}><${Keys} ...${report} /><//>
     </div>
     ${partitions.length > 1 && (isHot || fields.length > 0) &&
     html`<${Card} title=${isHot ? "A better key" : "Other keys"} hint="The fields of the JSON values, each as if it were the key">
@@ -90,7 +90,8 @@ function Columns({ partitions, keys, weight, isHot }) {
 }
 
 function Keys({ keys, without_key }) {
-  if (!keys.length) return html`<${Empty} title="The records have no keys">The producer chooses their partitions.<//>`;
+  if (without_key === 1) return html`<${Empty} title="The records have no keys">The producer chooses their partitions.<//>`;
+  if (!keys.length) return html`<${Empty} title="No key stands out">The sample has thousands of keys, and each is rare.<//>`;
   const row = (one, index) => html`
     <li style=${{ "--key": keyColour(index) }}>
       <span class="name"><i class="swatch" /><${Key} text=${one.hex ? ends(one.hex, 18) : one.key} /></span><${Bar} share=${one.share / keys[0].share} />
@@ -126,9 +127,9 @@ function Fields({ fields, proposed, hot_limit, isHot }) {
         </span>
       `,
     },
-    { title: "Values", number: true, value: (one) => one.values, cell: (one) => short(one.values) },
+    { title: "Values", number: true, value: (one) => one.values, cell: (one) => `≈ ${short(one.values)}` },
     { title: "Heaviest value", cell: (one) => html`<${Key} text=${one.heaviest} />` },
-    { title: "Its share", number: true, value: (one) => one.heaviest_share, cell: (one) => share(one.heaviest_share) },
+    { title: "Its share, at least", number: true, value: (one) => one.heaviest_share, cell: (one) => share(one.heaviest_share) },
   ];
   const rank = (one) => (proposed.includes(one.field) ? 0 : one.is_key ? 1 : 2);
   return html`<${Table} label="fields" columns=${columns} rows=${fields.toSorted((a, b) => rank(a) - rank(b))} />`;
