@@ -15,9 +15,9 @@ from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.reports import text_in
 
 from .errors import AdminError, InvalidInput, PartialFailure, Refused, checked, error_in
+from .pins import TopicPins
 from .settings.properties import as_text
 from .suggest import refuse_unknown
-from .topic_pins import TopicPins
 from .topics import METADATA_LAG_S
 from .transport import Node, Transport
 

@@ -1,11 +1,14 @@
-"""Builds ACLs from users, resources, operations and the roles of producer and consumer, and finds ineffective ones."""
+"""Builds ACLs from users, resources, operations and roles, and finds ineffective ones."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
 from quorumlog.security.authorizer import AccessPolicy
 
 from .acls import OPERATIONS, WILDCARD, Acl, Operation, PatternType, Permission, ResourceType
+from .client import Admin
 from .diagnosis.access import word_of
+from .errors import if_offered
+from .tenants import user_name
 
 Resource = tuple[ResourceType, str]
 
@@ -14,6 +17,7 @@ WORDS = {word_of(operation): operation for operation in Operation if operation i
 ROLES: Mapping[str, Mapping[ResourceType, Operation]] = {  # READ and WRITE include DESCRIBE
     "producer": {ResourceType.TOPIC: Operation.WRITE, ResourceType.TRANSACTIONAL_ID: Operation.WRITE},
     "consumer": {ResourceType.TOPIC: Operation.READ, ResourceType.GROUP: Operation.READ},
+    "reader": {ResourceType.TOPIC: Operation.READ},
 }
 NOT_ENFORCED = "the cluster does not enforce ACLs. For that, each node needs a listener that authenticates, and super_users"
 
@@ -57,3 +61,22 @@ def without_effect(acls: Iterable[Acl], policy: AccessPolicy | None) -> list[str
         return [NOT_ENFORCED]
     denied = {acl.principal for acl in acls if acl.permission is Permission.DENY}
     return [f"{user} is a super user, to whom no ACL applies" for user in sorted(policy.super_users & denied)]
+
+
+def likely_mistakes(admin: Admin, acls: Sequence[Acl]) -> list[str]:
+    """Return warnings about ACLs that name an unknown user or topic, or that let a user change the offsets of all groups."""
+    users = if_offered(admin.users.all)
+    topics = admin.topics.all()
+    warnings = []
+    for acl in acls:
+        user = user_name(acl.principal)
+        if users and user not in (*users, WILDCARD):
+            warnings.append(f"no user with a password is named {user!r}")
+        if acl.pattern_type is not PatternType.LITERAL:
+            continue
+        if acl.resource_type is ResourceType.TOPIC and acl.resource_name not in (*topics, WILDCARD):
+            warnings.append(f"no topic that you may see is named {acl.resource_name!r}")
+        reads = acl.permission is Permission.ALLOW and acl.operation in (Operation.READ, Operation.ALL)
+        if reads and (acl.resource_type, acl.resource_name) == (ResourceType.GROUP, WILDCARD):
+            warnings.append(f"{acl.principal} could join the group of any other service, and reset its offsets")
+    return list(dict.fromkeys(warnings))

@@ -15,8 +15,8 @@ from .errors import AdminError, NotFound, PartialFailure, Refused, checked, erro
 from .logs import Logs
 from .metadata import Partition, Topic, by_place, by_topic, with_fields
 from .observer import SILENT, Observer
+from .pins import TopicPins
 from .retry import poll
-from .topic_pins import TopicPins
 from .topics import TIMEOUT_MS, Topics
 from .transport import Node, Transport
 from .waiting import STALLED_S, Stalled, Standstill

@@ -2,13 +2,21 @@
 
 from collections.abc import Iterable
 
-from quorumlog.wire.acls import Operation, is_unauthorized
+from quorumlog.wire.acls import Operation, ResourceType, is_unauthorized
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
+from .acls import OPERATIONS
 from .client import Admin
 from .errors import Refused, Unsupported, if_offered
 
 USER = 101  # a kind of coordinator that only quorumlog has
+UNKNOWN = -1  # in place of the bits of authorized operations
+DESCRIBING = {  # by the type of a group
+    "classic": ApiKey.DESCRIBE_GROUPS,
+    "consumer": ApiKey.CONSUMER_GROUP_DESCRIBE,
+    "share": ApiKey.SHARE_GROUP_DESCRIBE,
+    "streams": ApiKey.STREAMS_GROUP_DESCRIBE,
+}
 
 
 def check_topics(admin: Admin, names: Iterable[str], operation: Operation) -> None:
@@ -34,9 +42,42 @@ def check_group(admin: Admin, group: str) -> None:
 
 def has_cluster_permission(admin: Admin, operation: Operation) -> bool:
     """Return whether the user may perform an operation on the cluster resource, or the cluster does not say."""
+    return not is_unauthorized(_operations_of_cluster(admin), operation)
+
+
+def lacking_operations(admin: Admin, kind: ResourceType, name: str = "") -> set[Operation]:
+    """Return the operations that the user may not perform on the cluster, a topic or a group. Raises AdminError.
+
+    The result is empty if the cluster does not say, as for a topic that does not exist.
+    """
+    if kind is ResourceType.TOPIC:
+        body = {"topics": [{"name": name}], "allow_auto_topic_creation": False, "include_topic_authorized_operations": True}
+        bits = getattr(admin.transport.request(ApiKey.METADATA, body).topics[0], "topic_authorized_operations", UNKNOWN)
+    elif kind is ResourceType.GROUP:
+        bits = _operations_of_group(admin, name)
+    else:
+        bits = _operations_of_cluster(admin)
+    return {operation for operation in OPERATIONS[kind] if is_unauthorized(bits, operation)}
+
+
+def _operations_of_cluster(admin: Admin) -> int:
     body = {"include_cluster_authorized_operations": True}
     cluster = if_offered(lambda: admin.transport.request(ApiKey.DESCRIBE_CLUSTER, body))
-    return cluster is None or not is_unauthorized(cluster.cluster_authorized_operations, operation)
+    return UNKNOWN if cluster is None else int(cluster.cluster_authorized_operations)
+
+
+def _operations_of_group(admin: Admin, name: str) -> int:
+    group = admin.groups.find(name)
+    if group is None or group.type not in DESCRIBING:
+        return UNKNOWN
+    body = {"groups" if group.type == "classic" else "group_ids": [name], "include_authorized_operations": True}
+    (entry,) = admin.transport.request(DESCRIBING[group.type], body, node=group.coordinator).groups
+    return int(getattr(entry, "authorized_operations", UNKNOWN))
+
+
+def may_lack_topics(admin: Admin) -> bool:
+    """Return whether ACLs may hide topics from the user, who does not manage them. A cluster omits hidden topics silently."""
+    return not has_cluster_permission(admin, Operation.ALTER)
 
 
 def user_of(admin: Admin) -> str:

@@ -12,6 +12,7 @@ from quorumlog.metadata.configs.share import (
 )
 from quorumlog.metadata.features.delays import DELAY_ENABLE
 from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.ids import TopicPartition
 
 from .configs import Configs, Kind, Resource, values_of
 from .delays import Delays
@@ -200,17 +201,35 @@ class Queues:
         self._settings(name)
         self._configs.alter(Resource.group(name), {DELIVERY_PAUSED: None})
 
-    def purge(self, name: str) -> int:
+    def ends(self, name: str) -> dict[TopicPartition, int]:
+        """Return the offsets up to which `purge` would discard jobs now."""
+        watermarks = self._topics.watermarks(self._topics.describe(name).places(), committed=True)
+        return {partition: end for partition, (_, end) in watermarks.items()}
+
+    def purge(self, name: str, ends: Mapping[TopicPartition, int] | None = None) -> int:
         """Discard the jobs that wait, back off or are delayed, and return their number at the start of the call.
 
         Workers may be running. Their current jobs stay, and so do dead-letter records and the jobs from an open transaction on.
+        With the `ends` of a preview, the jobs that were appended since then stay, too.
         """
         count = self.pending(name)
         self._check_quorumlog("purges of queues")
         self._delays.cancel_all(name)  # first, because a job that becomes due meanwhile is appended to the log
-        for partition, (_, end) in self._topics.watermarks(self._topics.describe(name).places(), committed=True).items():
+        for partition, end in (ends or self.ends(name)).items():
             self._shares.purge(name, partition, end)
         return count
+
+    def refuse_deletion_of_group(self, group: str) -> None:
+        """Raise InvalidInput if the group is that of a queue, whose finished and discarded jobs would then run again."""
+        description = self._groups.find(group)
+        if description is None or description.type != SHARE:
+            return
+        settings = if_permitted(lambda: values_of(self._configs.describe(Resource.group(group))))
+        if settings and is_queue(settings) and self._topics.find(group):
+            raise InvalidInput(
+                f"group {group!r} belongs to a queue, whose finished jobs would run again without it; "
+                f"`quorumlog queues delete {group}` deletes the whole queue"
+            )
 
     def check_delete(self, name: str) -> list[str]:
         """Return the topics that `delete` would delete. A dead-letter topic stays if another group may use it."""

@@ -9,6 +9,7 @@ from .client import Admin
 from .diagnosis.groups import Logs, Offsets, read_logs
 from .errors import AdminError, InvalidInput, Unavailable
 from .metadata import by_topic
+from .pins import Pin
 from .records.positions import Ago, At, Earliest, Exactly, Goal, Latest, Shift
 from .rewinds import require_own_offsets, require_single_replay
 from .shares import SHARE
@@ -54,8 +55,8 @@ def apply_reset(admin: Admin, group: str, new: Offsets, before: Offsets) -> None
     committed = offsets_of(admin, group)
     logs = logs_to_reset(admin, partitions)
     for partition, offset in new.items():
-        if committed.get(partition) != before.get(partition):
-            raise AdminError(f"the offset of group {group!r} in {partition} has changed; preview again")
+        pin = Pin(str(committed.get(partition)), f"the offset of group {group!r} in {partition} has changed")
+        pin.require(str(before.get(partition)))
         if not logs.starts[partition] <= offset <= logs.ends[partition]:
             span = f"{logs.starts[partition]} to {logs.ends[partition]}"
             raise AdminError(f"{partition} has the offsets {span}, not {offset}; preview again")

@@ -11,10 +11,10 @@ from quorumlog.wire.ids import TopicPartition
 
 from .errors import AdminError, NotFound, PartialFailure, Refused, Unavailable, checked, error_in, partly
 from .metadata import Metadata, Partition, Topic, by_place, leaders, leaders_in, read_metadata, topic_in, with_fields
+from .pins import TopicPins
 from .retry import persist
 from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
-from .topic_pins import TopicPins
 from .transport import Node, Transport
 
 __all__ = ["Head", "Shape", "Topics", "Watermarks"]

@@ -253,6 +253,10 @@ class Transport:
             contact = self._contact = make_contact(self.servers.known_addresses(), self._examine)
         return contact
 
+    def known_servers(self) -> Servers:
+        """Return servers whose `addresses` are the given ones and those of the known nodes, such as for another program."""
+        return self.servers.at(self.servers.known_addresses())
+
     def known_nodes(self) -> Collection[int]:
         """Return the ids of the nodes whose addresses are known. A failed node is forgotten until a response names it again."""
         return self._addresses.keys()

@@ -80,6 +80,8 @@ class Users:
 
     def check_create(self, name: str, *, replace: bool = False) -> list[str]:
         """Check that `create` would accept this name, and return the user's present mechanisms. Nothing is changed."""
+        if not replace and (name == "*" or name.startswith("User:")):
+            raise InvalidInput(f"a user cannot be named {name!r}: in an ACL, * means everybody, and User: precedes the name")
         existing = self.all().get(name, [])
         if existing and not replace:
             raise InvalidInput(f"the user {name!r} exists already; --replace changes its password")

@@ -1,8 +1,9 @@
 """The preview and the confirmation of changed settings, for `configs alter` and `topics alter`."""
 
 from collections.abc import Sequence
+from functools import partial
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, previews
 from quorumlog.admin.configs import Change, Resource
 from quorumlog.cli.options import confirm_action
 
@@ -19,4 +20,5 @@ def confirm_alteration(admin: Admin, resource: Resource, changes: Sequence[Chang
         admin.configs.alter(resource, changes, validate_only=True)
         risks = of_alteration(admin, resource, {change.name: change.value for change in changes})
     names = ", ".join(change.name for change in changes)  # a value may be a secret
-    return confirm_action(f"change {names} of {resource}", dry_run=dry_run, yes=yes or not risks, risks=risks)
+    pin = partial(previews.of_settings, admin, resource)
+    return confirm_action(f"change {names} of {resource}", dry_run=dry_run, yes=yes or not risks, risks=risks, pin=pin)

@@ -6,12 +6,13 @@ from typing import Any
 
 import click
 
-from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin import Admin, TopicPartition, previews
 from quorumlog.admin.consent import YES, ConsentNeeded
 from quorumlog.admin.diagnosis.groups import describe_group, summaries
 from quorumlog.admin.errors import partly
 from quorumlog.admin.groups import IdleGroup
 from quorumlog.admin.json_values import plain
+from quorumlog.admin.permissions import may_lack_topics
 from quorumlog.admin.records.positions import Goal, goal
 from quorumlog.admin.resets import explain_clamping, logs_to_reset, offsets_of, places_to_reset, plan_reset, set_offsets
 from quorumlog.admin.rewinds import UselessReset, explain_projection, require_own_offsets, require_single_replay
@@ -71,6 +72,8 @@ def list_groups(with_time: bool, admin: Admin, output: str) -> None:
         quorumlog groups list --time
     """
     rows = plain(summaries(admin, with_time=with_time))
+    if rows:
+        _note_hidden_topics(admin)
     if output == "table":
         rows = [row | {"waiting": age(row.get("waiting_s"))} for row in rows]
     print_rows(rows, output, columns=("group", "type", "state", "members", "lag", *(("waiting",) if with_time else ())))
@@ -94,6 +97,7 @@ def describe(group: str, admin: Admin, output: str) -> None:
     failed    records that were rejected, or have reached the delivery limit
     """
     description = plain(describe_group(admin, group))
+    _note_hidden_topics(admin)
     if description["type"] == SHARE:
         description["deliveries"] = plain(admin.shares.deliveries(group))
     if output != "table":
@@ -112,6 +116,11 @@ def describe(group: str, admin: Admin, output: str) -> None:
         print_rows(_share_rows(description), output, columns=SHARE_COLUMNS)
     else:
         print_rows(description["partitions"], output, columns=PARTITION_COLUMNS)
+
+
+def _note_hidden_topics(admin: Admin) -> None:
+    if may_lack_topics(admin):
+        notify("the lag counts only the topics that this user may see")
 
 
 def _share_rows(description: dict[str, Any]) -> list[dict[str, Any]]:
@@ -199,7 +208,7 @@ def reset(
     is_asked = bool(new_offsets) and not dry_run and will_ask(yes=execute)
     if is_asked:
         show()
-        confirm(f"Reset the offsets of group {group!r}?", yes=False)
+        confirm(f"Reset the offsets of group {group!r}?", yes=False, pin=partial(previews.of_groups, admin, [group]))
     execute = is_asked or (execute and not dry_run)
     if execute and new_offsets:
         set_offsets(admin, group, new_offsets, is_share=is_share)
@@ -242,6 +251,7 @@ def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool
         return
     for name in names:
         admin.groups.describe(name)
+        admin.queues.refuse_deletion_of_group(name)
     warn_of_dependents(admin, groups=names)
     what = f"the committed offsets of {', '.join(names)}"
 
@@ -249,7 +259,8 @@ def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool
         for name in names:
             admin.groups.require_idle(name)
 
-    is_confirmed = confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output)
+    pin = partial(previews.of_groups, admin, names)
+    is_confirmed = confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output, pin=pin)
     for name in dict.fromkeys(names) if is_confirmed else ():
         admin.groups.delete(name)
         if output == "table":
@@ -320,7 +331,8 @@ def delete_offsets(group: str, targets: tuple[Target, ...], dry_run: bool, yes: 
         raise click.UsageError("the offsets of a share group can be deleted only for whole topics")
     warn_of_dependents(admin, groups=[group])
     named = ", ".join(", ".join(f"{topic}-{number}" for number in numbers) or topic for topic, numbers in targets)
-    if not confirm_removal(f"the offsets of group {group!r} in {named}", dry_run=dry_run, yes=yes, check=check):
+    pin = partial(previews.of_groups, admin, [group])
+    if not confirm_removal(f"the offsets of group {group!r} in {named}", dry_run=dry_run, yes=yes, check=check, pin=pin):
         return
     if description.type == SHARE:
         admin.shares.forget(group, topics)

@@ -14,6 +14,7 @@ from quorumlog.admin import Admin, InvalidInput, TopicPartition
 from quorumlog.admin.connection import split_address
 from quorumlog.admin.consent import ALLOW_LOSS, YES, require_consent
 from quorumlog.admin.contact import LOCAL_ADDRESS
+from quorumlog.admin.pins import Pin
 from quorumlog.admin.settings.choice import PropertySource, choose
 from quorumlog.admin.settings.profiles import Profiles
 from quorumlog.admin.settings.servers import NAMES, Servers, canonical
@@ -373,6 +374,7 @@ def confirm_action(
     output: str = "table",
     risks: Sequence[str] = (),
     also_scripts: bool = False,
+    pin: Callable[[], Pin] | None = None,
 ) -> bool:
     """Return whether to perform an action such as "delete user 'ann'", after asking for confirmation on a terminal.
 
@@ -380,7 +382,7 @@ def confirm_action(
     ConsentNeeded is raised if the action has `risks`, or if `also_scripts` must confirm it.
 
     `check` raises what the action would raise. It runs only before a preview or a question on a terminal, so a script needs no
-    permission for it.
+    permission for it. `pin` is as for `confirm`.
     """
     if check and (dry_run or will_ask(yes=yes)):
         check()
@@ -390,22 +392,29 @@ def confirm_action(
     if dry_run:
         click.echo(f"would {printable(action)}", err=output != "table")
         return False
-    confirm(f"{action[0].upper()}{action[1:]}?", yes=yes, risks=[f"it would {action}"] if also_scripts else risks)
+    confirm(f"{action[0].upper()}{action[1:]}?", yes=yes, risks=[f"it would {action}"] if also_scripts else risks, pin=pin)
     return True
 
 
-def confirm_removal(what: str, *, dry_run: bool, yes: bool, check: Callable[[], object] | None = None) -> bool:
+def confirm_removal(
+    what: str, *, dry_run: bool, yes: bool, check: Callable[[], object] | None = None, pin: Callable[[], Pin] | None = None
+) -> bool:
     """Return whether to delete `what`: False in a dry run, and True after any confirmation that `confirm_action` asks for."""
-    return confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check)
+    return confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, pin=pin)
 
 
-def confirm(question: str, *, yes: bool, risks: Sequence[str] = ()) -> None:
+def confirm(question: str, *, yes: bool, risks: Sequence[str] = (), pin: Callable[[], Pin] | None = None) -> None:
     """Ask the user at a terminal a yes/no question, unless `yes` is set, and raise Abort if the user declines.
 
     A script is not asked. If there are `risks`, it needs `yes`, or ConsentNeeded is raised with them.
+
+    `pin` reads the state on which the question is based. If that changes while the user thinks, Changed is raised.
     """
     if will_ask(yes=yes):
+        shown = pin() if pin else None
         click.confirm(printable(question), abort=True, err=True)
+        if pin and shown:
+            pin().require(shown.state)
     else:
         require_consent(risks, is_given=yes, option=YES)
 

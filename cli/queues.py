@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from quorumlog.admin import Admin, Servers, TopicPartition
+from quorumlog.admin import Admin, Servers, TopicPartition, previews
 from quorumlog.admin.delays import ENABLE
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.json_values import plain
@@ -162,8 +162,10 @@ def purge(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> Non
     Example: quorumlog queues purge images --dry-run
     """
     count = admin.queues.pending(name)
-    if confirm_action(f"discard {counted(count, 'job')} of queue {name}", dry_run=dry_run, yes=yes, output=output):
-        count = admin.queues.purge(name)
+    ends = admin.queues.ends(name)
+    action = f"discard {counted(count, 'job')} of queue {name}"
+    if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=lambda: previews.of_topic(admin, name)):
+        admin.queues.purge(name, ends)
         print_result(
             output, {"name": name, "jobs": count, "result": "purged"}, f"discarded {counted(count, 'job')} of queue {name}"
         )
@@ -186,9 +188,9 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
     if queue.dead_letters and queue.dead_letters not in topics and admin.topics.find(queue.dead_letters):
         notify(f"topic {queue.dead_letters} stays: another group uses it, or you may not read the settings of all groups")
     warn_of_dependents(admin, topics=topics, groups=[name], owner=name)
-    if confirm_action(
-        f"delete queue {name} with {jobs} (topics: {', '.join(topics) or 'none'})", dry_run=dry_run, yes=yes, output=output
-    ):
+    action = f"delete queue {name} with {jobs} (topics: {', '.join(topics) or 'none'})"
+    pin = (lambda: previews.of_topic(admin, name)) if name in topics else None  # an interrupted deletion has removed it
+    if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=pin):
         admin.queues.delete(name)
         print_result(output, result | {"result": "deleted"}, f"deleted queue {name}")
     else:

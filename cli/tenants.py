@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from quorumlog.admin import previews
 from quorumlog.admin.client import Admin
 from quorumlog.admin.dependents.removal import PlannedTenantChange
 from quorumlog.admin.diagnosis.access import check_tenant_users
@@ -176,7 +177,7 @@ def delete_tenant(name: str, keep_topics: bool, dry_run: bool, yes: bool, admin:
             f"the tenant {name} still has {join_limited(topics)}: delete its topics, or give --keep-topics"
         )
     warn_of_dependents(admin, tenant=PlannedTenantChange(name, is_deleted=True))
-    if confirm_removal(f"the tenant {name}", dry_run=dry_run, yes=yes):
+    if confirm_removal(f"the tenant {name}", dry_run=dry_run, yes=yes, pin=lambda: previews.of_tenant(client.describe(name))):
         client.delete(name)
         say(f"deleted the tenant {name}")
         if tenant.users:

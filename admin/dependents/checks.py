@@ -58,6 +58,7 @@ class Checks:
             "consumers with a database": (set(removal.groups) - {removal.owner}, self._consumers_with_database),
             "topics": (removal.subjects, self._if_quorumlog(self._validating_topics)),
             "tenants": (not removal.tenant, self._if_quorumlog(self._tenants)),
+            "super users": (removal.users, self._super_users),
             "ACLs": (removal.tenant, lambda: self._permissions().cancelled_grants()),
         }
         return {name: check for name, (is_needed, check) in table.items() if is_needed}
@@ -206,6 +207,13 @@ class Checks:
                 is_on = values.get("quorumlog.schema.validation", "none") != "none"
                 if is_on or values.get(f"confluent.{part}.schema.validation") == "true":
                     yield f"topic {topic!r} validates its {part}s, and may refuse those with a deleted schema"
+
+    def _super_users(self) -> Iterator[str]:
+        """Yield a sentence for each removed user that is a super user."""
+        policy = read_policy(self._admin)
+        for user in self._removal.users:
+            if policy is not None and f"User:{user}" in policy.super_users:
+                yield f"{user!r} is a super user: without one, nobody may be left who can change users and ACLs"
 
     def _tenants(self) -> Iterator[str]:
         """Yield a sentence for each removed name, user or ACL that concerns a tenant."""

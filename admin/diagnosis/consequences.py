@@ -87,7 +87,11 @@ def of_settings(admin: Admin, topic: Topic, old: Values, new: Values) -> list[st
     limit_ms = _tightened_limit(old, new, "retention.ms")
     if limit_ms is not None:
         counts = _counts_older_than(admin, topic, round(1000 * time.time()) - limit_ms)
-        warnings[-1] += f" {amount(sum(counts.values()), 'record is', 'records are')} that old now."
+        if count := sum(counts.values()):
+            old_records = amount(count, "record is", "records are")
+            warnings[-1] += f" Up to {old_records} that old now; those in a segment with newer records stay as long as these."
+        else:
+            warnings[-1] += " 0 records are that old now."
         if unread_count := len(topic.partitions) - len(counts):
             warnings.append(f"That number omits {counted(unread_count, 'partition')} that cannot be read now.")
     return [*warnings, *_of_other_settings(topic.replication_factor, old, new)]

@@ -32,6 +32,7 @@ STUCK = Finding(
     guess="the member hangs, fails at a record from this offset on, or its commits are rare or refused.",
     advice="Check its log.",
 )
+VISIBLE = "the topics that this user may see"
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,9 +125,11 @@ def _fine(group: TimedGroup) -> str:
     if group.lag:
         return f"No record waits. The lag of {group.lag:,} counts markers, duplicates, or aborted, delayed or deleted records."
     if group.members:
-        return "The group has read everything."
+        return "The group has read everything." if group.partitions else f"The group reads nothing in {VISIBLE}."
     if all(row.committed is None for row in group.partitions):
-        return "The group has no members, and has committed no offsets. If it should run, read the application's log."
+        return (
+            f"The group has no members, and has committed no offsets in {VISIBLE}. If it should run, read the application's log."
+        )
     return f"The group has no members, and has read everything.{_last_commit(group.partitions)}"
 
 

@@ -11,7 +11,7 @@ from quorumlog.admin.wording import amount, join_limited
 from quorumlog.metadata.configs.share import DEAD_LETTER_TOPIC, DELIVERY_PAUSED
 
 from .findings import Finding, by_severity
-from .groups_findings import NAMED_MAX, TimedGroup, TimedLag, deleted_unread, no_leader, open_transactions
+from .groups_findings import NAMED_MAX, VISIBLE, TimedGroup, TimedLag, deleted_unread, no_leader, open_transactions
 
 OLD_LOCK_S = LONG_WAIT_S = 10.0
 LOCK_USED = 0.8  # of its duration, from which a lock is a warning
@@ -33,7 +33,11 @@ def share_reasons(
     rows = group.partitions
     settings = settings or {}
     # The offsets alone do not tell which of the deleted records were finished. Apache Kafka reports nothing else.
-    findings = [*no_leader(rows), *([*_deleted(deliveries)] or deleted_unread(rows)), *_dead_letter_problems(deliveries)]
+    findings = [
+        *no_leader(rows),
+        *([*_deleted(deliveries)] or deleted_unread(rows)),
+        *_dead_letter_problems(deliveries, settings),
+    ]
     findings += open_transactions(rows) if settings.get("share.isolation.level") == "read_committed" else ()
     findings += [
         *_hung_workers(group, deliveries, settings),
@@ -50,7 +54,8 @@ def share_reasons(
     if count := sum(state.backing_off for state in deliveries):
         released = amount(count, "record was released, and waits for its", "records were released, and wait for their")
         findings.append(Finding("backing_off", "info", f"{released} next delivery."))
-    fine = f"{unfinished}, and no problem is visible." if has_records else "The group has finished everything."
+    idle = "The group has finished everything." if rows else f"The group reads nothing in {VISIBLE}."
+    fine = f"{unfinished}, and no problem is visible." if has_records else idle
     return [*(by_severity(findings) or [Finding("fine", "ok", fine)]), *_failed(deliveries, settings)]
 
 
@@ -132,11 +137,12 @@ def _busy_members(group: TimedGroup, deliveries: Sequence[Deliveries]) -> list[F
     ][:NAMED_MAX]
 
 
-def _dead_letter_problems(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:
+def _dead_letter_problems(deliveries: Sequence[Deliveries], settings: Mapping[str, str]) -> Iterator[Finding]:
     """Yield an error if dead-letter records cannot be written."""
     if stuck := [state for state in deliveries if state.dead_letters_problem]:
         count = amount(sum(state.archiving for state in stuck), "dead-letter record")
-        yield Finding("dead_letters", "error", f"{count} cannot be written: {stuck[0].dead_letters_problem}.")
+        observed = f"{count} cannot be written: {stuck[0].dead_letters_problem}."
+        yield Finding("dead_letters", "error", observed, topic=settings.get(DEAD_LETTER_TOPIC) or None)
 
 
 def _keys(deliveries: Sequence[Deliveries]) -> Iterator[Finding]:

@@ -60,6 +60,7 @@ class LenientDecoder:
     def __init__(self, registry: Callable[[], Registry] | None) -> None:
         self._decoder = None if registry is None else SchemaDecoder(registry, to_json_text)
         self._unknown = {True: set[str](), False: set[str]()}
+        self._has_registry = True
         self.problem: str | None = None
 
     def decoded(self, message: Message, part: Part) -> bytes | None:
@@ -94,7 +95,7 @@ class LenientDecoder:
             return None
         is_likely = bool(header) or (framed.schema_id is not None and framed.schema_id <= LIKELY_ID_MAX)
         if not self._decoder.has_requested(framed) and not self._may_request(is_likely):
-            return None
+            return self._undecoded(framed, is_likely)
         try:
             return Framed(framed.schema, self._decoder.decode(framed))
         except UnknownSchema:
@@ -104,18 +105,25 @@ class LenientDecoder:
             raise PayloadError(f"begins like data of the schema {framed.schema}, which the registry does not have") from None
         except UnreadableSchema as error:
             raise PayloadError(f"is not decoded: {error}") from error
-        except Unsupported:  # the cluster has no registry
-            self._decoder = None
+        except Unsupported:
+            self._has_registry = False
         except AdminError as error:
             self.problem = f"records with a schema are not decoded: {error}"
-        return None
+        return self._undecoded(framed, is_likely)
+
+    def _undecoded(self, framed: Framed, is_likely: bool) -> Framed | None:
+        """Raise PayloadError for content that probably has a schema, which cannot be looked up. Return None for other content."""
+        if not is_likely:
+            return None
+        cause = "which could not be looked up" if self._has_registry else "and the cluster has no registry"
+        raise PayloadError(f"begins like data of the schema {framed.schema}, {cause}")
 
     def _may_request(self, is_likely: bool) -> bool:
         """Return whether another schema may be requested: the registry has not failed, and not too many ids were unknown."""
         is_at_limit = len(self._unknown[is_likely]) >= UNKNOWN_MAX[is_likely]
         if is_at_limit and is_likely and not self.problem:
             self.problem = "further schemas are not looked up: too many binary keys or values begin like the id of one"
-        return not is_at_limit and not self.problem
+        return self._has_registry and not is_at_limit and not self.problem
 
 
 def shown(

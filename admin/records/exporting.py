@@ -4,7 +4,6 @@ import base64
 import csv
 import io
 import json
-import re
 from collections.abc import Iterable, Sequence
 
 from confluent_kafka import Message
@@ -18,7 +17,6 @@ from .shown import time_of
 
 COLUMNS = ("partition", "offset", "time", "key", "key_form", "value", "value_form", "headers")
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"  # without it, Excel does not read UTF-8
-INNER_FORMULA = re.compile(r'[;\t\r\n]"*(?=[=+@-])')  # a spreadsheet that expects semicolons ignores our quotation marks
 
 
 def json_lines(messages: Iterable[Message]) -> bytes:
@@ -54,8 +52,7 @@ def _cells(content: bytes | None) -> tuple[str, str]:
 
 
 def _text(text: str) -> str:
-    """Insert an apostrophe before anything that a spreadsheet could take for a formula, or for a number that it would round."""
-    text = INNER_FORMULA.sub(r"\g<0>'", text)
+    """Insert an apostrophe before a cell that a spreadsheet could take for a formula, or for a number that it would round."""
     return text if not text or text[0].isalpha() or text[0] in "{[" else f"'{text}"
 
 

@@ -1,6 +1,7 @@
 """Searches the records of some partitions, from their starts or from their ends, in steps between which the caller can stop."""
 
 import time
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import Literal
@@ -21,6 +22,7 @@ from .reading import Reader, partition_of
 Part = Literal["anywhere", "key", "value", "headers"]
 BACKSLASH = ord("\\")
 SHORT_ESCAPES = {'"': '"', "/": "/", "\\": r"\\", "\n": "n", "\r": "r", "\t": "t"}
+EXCERPT_CONTEXT = 20  # bytes
 FIRST_WINDOW = 4_000  # offsets of all partitions together
 WINDOW_S = 1.0  # a window grows until it takes this time: each one wastes some prefetched records
 
@@ -47,6 +49,20 @@ def matcher(
         return (value := decoder.decoded(message, VALUE)) is not None and is_selected(value)
 
     return accepts
+
+
+def excerpt(content: bytes, text: str, *, is_regex: bool, size: int) -> str | None:
+    """Return `size` bytes from shortly before the first occurrence of a text, or None if the first `size` bytes will do.
+
+    The place is found by bisection, so that it is the one that the filter of `matcher` has accepted.
+    """
+    contains = _contains(text, is_regex)
+    if contains(content[:size]) or not contains(content):
+        return None
+    end = bisect_left(range(len(content)), True, key=lambda length: contains(content[:length]))
+    start = bisect_left(range(end), True, key=lambda skipped: not contains(content[skipped:end])) - 1
+    start = max(0, start - EXCERPT_CONTEXT)
+    return "…" * (start > 0) + content[start : start + size].decode(errors="ignore")  # an end may split a character
 
 
 def _contains(text: str, is_regex: bool) -> Callable[[bytes], bool]:

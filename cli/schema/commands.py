@@ -2,11 +2,12 @@
 
 import sys
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import click
 
-from quorumlog.admin import Admin, Servers
+from quorumlog.admin import Admin, Servers, previews
 from quorumlog.admin.schemas.deletion import perform_deletion, plan_deletion
 from quorumlog.admin.schemas.directory import decoded, type_of
 from quorumlog.admin.schemas.registry import Registry, each
@@ -148,12 +149,13 @@ def delete(
     quorumlog schema delete orders-value --version 3 --permanent
     """
     registry = registry_of(url, bootstrap_servers)
-    plan = plan_deletion(registry, subject, version, permanent=permanent)
+    read_plan = partial(plan_deletion, registry, subject, version, permanent=permanent)
+    plan = read_plan()
     if url is None:
         with Admin(bootstrap_servers) as admin:
             warn_of_dependents(admin, subjects=[subject])
     else:
         notify("not checked: captures, topics, tenants (a registry that is given by its URL may belong to another cluster)")
-    if confirm_removal(str(plan), dry_run=dry_run, yes=yes):
+    if confirm_removal(str(plan), dry_run=dry_run, yes=yes, pin=lambda: previews.of_schemas(read_plan())):
         perform_deletion(registry, plan)
         click.echo(f"deleted {plan}")

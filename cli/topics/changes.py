@@ -4,7 +4,8 @@ from functools import partial
 
 import click
 
-from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure
+from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure, previews
+from quorumlog.admin.diagnosis.groups import known_offsets
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import counted, utc_text
 from quorumlog.cli.dependents import warn_of_dependents
@@ -17,6 +18,7 @@ from quorumlog.cli.options import (
     removal_options,
     resolve_target,
     set_option,
+    will_ask,
 )
 from quorumlog.cli.output import output_option, print_data, print_result, print_rows, say
 from quorumlog.cli.progress import TERMINAL
@@ -88,9 +90,13 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
                     f"{name}-{partition.partition} has no offset {offset} yet; --before end deletes all that is there"
                 )
 
-    what = f"{counted(admin.topics.record_count(topic, numbers, offset), 'record')} of {name}"
+    ends = dict.fromkeys(topic.places(numbers), LATEST if offset is None else offset)
+    if offset is None and will_ask(yes=yes):  # records that arrive while the user thinks are not in the count
+        ends |= known_offsets(admin, topic.leaders().keys() & ends.keys(), LATEST)
+    what = f"up to {counted(admin.topics.record_count(topic, numbers, offset), 'record')} of {name}"
     warn_of_dependents(admin, topics=[name])
-    if not confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output):
+    pin = partial(previews.of_topic, admin, name)
+    if not confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output, pin=pin):
         if output != "table":
             watermarks = admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers)))
             planned = [
@@ -100,7 +106,7 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
             print_data(output, planned)
         return
     try:
-        starts = admin.topics.delete_records(dict.fromkeys(topic.places(numbers), LATEST if offset is None else offset))
+        starts = admin.topics.delete_records(ends)
     except PartialFailure as failure:
         failure.details = [
             f"the records of {partition} before offset {start} are deleted" for partition, start in failure.results.items()
@@ -131,7 +137,9 @@ def compact(name: str, wait: bool, dry_run: bool, yes: bool, admin: Admin, outpu
 
     logs = admin.logs
     action = f"compact topic {name!r}, which deletes all but the last record of each key"
-    if not confirm_action(action, dry_run=dry_run, yes=yes, check=partial(logs.check_compaction, name), output=output):
+    check = partial(logs.check_compaction, name)
+    pin = partial(previews.of_topic, admin, name)
+    if not confirm_action(action, dry_run=dry_run, yes=yes, check=check, output=output, pin=pin):
         print_result(output, [])  # as without --wait
         return
     request = logs.compact(name)

@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from quorumlog.admin import Admin, AdminError, ErrorCode, NotFound, partly
+from quorumlog.admin import Admin, AdminError, ErrorCode, NotFound, partly, previews
 from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.moves import final_replicas
@@ -224,7 +224,8 @@ def delete(name: str, if_exists: bool, dry_run: bool, yes: bool, admin: Admin) -
     try:
         count = admin.topics.record_count(admin.topics.describe(name))
         warn_of_dependents(admin, topics=[name])
-        if confirm_removal(f"topic {name!r} with {counted(count, 'record')}", dry_run=dry_run, yes=yes):
+        what = f"topic {name!r} with up to {counted(count, 'record')}"
+        if confirm_removal(what, dry_run=dry_run, yes=yes, pin=lambda: previews.of_topic(admin, name)):
             admin.topics.delete(name)
             say(f"deleted {name} with {counted(count, 'record')}")
     except AdminError as error:

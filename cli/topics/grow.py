@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorumlog.admin import Admin, AdminError
+from quorumlog.admin import Admin, AdminError, previews
 from quorumlog.admin.consent import require_consent
 from quorumlog.admin.json_values import plain
 from quorumlog.admin.units import age, duration_ms
@@ -104,7 +104,8 @@ def _grow(admin: Admin, name: str, count: int, *, dry_run: bool, yes: bool, outp
     admin.topics.check_partitions(name, count)
     settings = admin.configs.of_topic(name)
     warnings = of_more_partitions(settings)
-    if _is_confirmed([f"{name}: {before} -> {counted(count, 'partition')}", *warnings], dry_run=dry_run, yes=yes, output=output):
+    preview = [f"{name}: {before} -> {counted(count, 'partition')}", *warnings]
+    if _is_confirmed(admin, name, preview, dry_run=dry_run, yes=yes, output=output):
         admin.topics.add_partitions(name, count)
     _conclude({"topic": name, "before": before, "after": count, "warnings": warnings}, is_done=not dry_run, output=output)
 
@@ -114,7 +115,7 @@ def _grow_in_order(admin: Admin, plan: "Plan", wait_s: float, *, dry_run: bool, 
     from quorumlog.admin.growth import begin_growth, finish_growth
 
     name = plan.topic
-    if _is_confirmed(_preview(plan, wait_s), dry_run=dry_run, yes=yes, output=output):
+    if _is_confirmed(admin, name, _preview(plan, wait_s), dry_run=dry_run, yes=yes, output=output):
         try:
             begin_growth(admin, name, plan.after)
             _wait_for_producers(wait_s)
@@ -147,7 +148,7 @@ def _groups(groups: "Sequence[Waiting]") -> list[str]:
     ] or ["No group waits."]
 
 
-def _is_confirmed(preview: Sequence[str], *, dry_run: bool, yes: bool, output: str) -> bool:
+def _is_confirmed(admin: Admin, name: str, preview: Sequence[str], *, dry_run: bool, yes: bool, output: str) -> bool:
     """Print the preview, ask for confirmation, and return whether to add the partitions.
 
     A dry run returns False. Raises Abort if the user declines.
@@ -155,7 +156,7 @@ def _is_confirmed(preview: Sequence[str], *, dry_run: bool, yes: bool, output: s
     for line in preview:
         (say if output == "table" else notify)(line)
     if not dry_run:
-        confirm("Add the partitions?", yes=yes)
+        confirm("Add the partitions?", yes=yes, pin=lambda: previews.of_partitions(admin, name))
     return not dry_run
 
 

@@ -5,7 +5,7 @@ from functools import partial
 
 import click
 
-from quorumlog.admin import Admin, AdminError, ErrorCode, TopicPartition
+from quorumlog.admin import Admin, AdminError, ErrorCode, TopicPartition, previews
 from quorumlog.admin.waiting import STALLED_S
 from quorumlog.admin.wording import counted, join_limited
 from quorumlog.cli.names import TopicArgument
@@ -76,7 +76,8 @@ def move(
         notify(f"{change}, because each node of --to gets a replica. `quorumlog balance run` only spreads the replicas")
     _warn_of_shared_hosts(admin, nodes)
     _warn_of_broken_links(admin, nodes)
-    if confirm_action(action, dry_run=dry_run, yes=yes, check=partial(admin.moves.start, wanted, validate_only=True)):
+    check = partial(admin.moves.start, wanted, validate_only=True)
+    if confirm_action(action, dry_run=dry_run, yes=yes, check=check, pin=partial(previews.of_partitions, admin, topic.name)):
         admin.moves.start(wanted, bytes_per_s=throttle)
     say(*lines)
     if dry_run or not wait:
@@ -172,6 +173,7 @@ def elect(target: Target | None, unclean: bool, dry_run: bool, yes: bool, admin:
         ):
             print_result(output, [{"partition": str(partition), "result": "would be elected"} for partition in needed])
             return
+        partitions = needed  # not those that have lost their leader while the user was thinking
     results = admin.moves.elect(partitions, unclean=unclean)
     rows = [
         {"partition": str(partition), "result": error.message if error else "elected"} for partition, error in results.items()

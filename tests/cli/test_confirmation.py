@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from quorumlog.admin import Admin
+from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.acls import AclFilter
 from quorumlog.admin.configs import ALL_BROKERS, Resource
 from quorumlog.admin.subscriptions.stored import read_secrets
@@ -19,6 +19,7 @@ from quorumlog.node.__main__ import main as node_program
 from quorumlog.testing import Cluster
 from tests.cli.conftest import Run
 from tests.cli.tree import commands
+from tests.web.producing import filled, produce
 
 GUARDED = """
     acls create, acls delete, balance run, balance stop, cdc delete, configs alter, delays cancel,
@@ -169,6 +170,48 @@ def test_a_dry_run_prints_json_if_that_is_the_format(run: Run, cluster: Cluster,
 def test_a_dry_run_finds_what_would_fail(run: Run, cluster: Cluster, words: str, reason: str) -> None:
     result = run(*words.split(), "--dry-run", "-b", cluster.bootstrap_servers)
     assert result.exit_code == 1 and reason in result.stderr, result.output
+
+
+@pytest.mark.usefixtures("terminal")
+@pytest.mark.parametrize(
+    "words",
+    [
+        "topics delete {}",
+        "topics delete-records {} --before end",
+        "topics alter {} --set retention.ms=1h",
+        "topics grow {} 4",
+        "topics reassign {} --to 1",
+        "groups delete {}",
+        "groups reset {0} --topic {0} --to latest",
+    ],
+)
+def test_an_answer_does_not_apply_to_a_topic_that_was_created_again(
+    run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch, words: str
+) -> None:
+    with Admin(cluster.bootstrap_servers) as admin:
+
+        def create(offset: int) -> None:
+            cluster.create_topic(name, partitions=1)
+            admin.groups.commit(name, {TopicPartition(name, 0): offset})
+
+        def answer_late(*_: object, **__: object) -> None:
+            cluster.delete_topic(name)
+            create(1)
+
+        name = "-".join(words.split()[:2])
+        create(0)
+        monkeypatch.setattr(click, "confirm", answer_late)
+        result = run(*words.format(name).split(), "-b", cluster.bootstrap_servers)
+        assert (result.exit_code, "so it was left as it is" in result.stderr) == (1, True), result.output
+        cluster.delete_topic(name)
+
+
+@pytest.mark.usefixtures("terminal")
+def test_records_that_arrive_during_the_question_stay(run: Run, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    topic = filled(cluster, [{"value": "counted"}])
+    monkeypatch.setattr(click, "confirm", lambda *_, **__: produce(cluster, topic, [{"value": "later"}]))
+    assert run("topics", "delete-records", topic, "--before", "end", "-b", cluster.bootstrap_servers).exit_code == 0
+    assert [record.value for record in cluster.records(topic)] == [b"later"]
 
 
 @pytest.mark.usefixtures("terminal")

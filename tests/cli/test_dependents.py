@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
         ("topics delete dlq.jobs", "queue 'jobs' writes its dead-letter records"),
         ("topics delete db.public.t", "capture 'db' probably"),
         ("topics delete-records quorumlog-cdc-db --before end", "capture 'db' keeps its position"),
-        ("groups delete jobs", "queue 'jobs' keeps its progress"),
+        ("groups delete-offsets jobs --topic jobs", "queue 'jobs' keeps its progress"),
         ("groups delete hook", "subscription 'hook' keeps"),
         ("users delete ann", "subscription 'hook' belongs to User:ann"),
         ("users create ann --replace", "queue 'jobs' may lose"),
@@ -45,6 +45,11 @@ def test_a_preview_names_the_dependent(used, words, named):
     said = run(used, f"{words} --dry-run").stderr
     assert named in said
     assert "not checked" not in said
+
+
+def test_the_group_of_a_queue_is_not_deleted_alone(used):
+    result = CliRunner().invoke(quorumlog, ["groups", "delete", "jobs", "--yes", "-b", used.bootstrap_servers])
+    assert (result.exit_code, "quorumlog queues delete jobs" in result.output) == (1, True), result.output
 
 
 @pytest.mark.sampled(every=4)

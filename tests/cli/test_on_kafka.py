@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 
 import pytest
+from playwright.sync_api import expect
 from tenacity import Retrying, stop_after_delay, wait_fixed
 
 from quorumlog.admin import Admin, Servers
@@ -15,7 +16,10 @@ from tests.cli.in_step import in_step
 from tests.clients.cache import LackingError
 from tests.clients.kafka_peer import KafkaCluster
 from tests.support.machine import skip_or_fail
+from tests.support.waiting import wait_until
+from tests.web.browsing import Tab, chromium
 from tests.web.conftest import Api
+from tests.web.forms import confirm, press
 from tests.web.shop import write
 
 pytestmark = [pytest.mark.needs("java"), pytest.mark.timeout(600)]  # seven JVMs start
@@ -95,3 +99,28 @@ def test_the_console_on_apache_kafka(kafka: KafkaCluster) -> None:
                     api.get(path)
         for path in ("cluster/events", "balance", "schemas"):
             assert api.get(path, expect=501)["error"]["kind"] == "unsupported"
+
+
+@pytest.mark.nightly
+def test_the_pages_of_the_console_on_apache_kafka(kafka: KafkaCluster) -> None:
+    """A person reads records, resets and deletes a group, and deletes the topic."""
+    with Admin(kafka.bootstrap_servers, timeout_s=60) as admin:
+        (place,) = admin.topics.create("browsed", partitions=1, replication_factor=2).places()
+        write(kafka, "browsed", 3)
+        admin.groups.commit("people", {place: 1})
+        with Console(ConsoleSettings(Servers(kafka.bootstrap_servers), port=0)) as console, chromium() as browser:
+            tab = Tab(browser, console.url)
+            page = tab.open("records?topic=browsed")
+            expect(page.get_by_text("3 records", exact=True)).to_be_visible()
+            expect(tab.open("schemas").get_by_text("--registry URL")).to_be_visible()
+            press(tab.open("group?name=people"), "Reset offsets", "Preview")
+            confirm(page, "Commit these offsets")
+            assert admin.groups.offsets("people") == {place: 0}
+            press(page, "Delete")
+            confirm(page, "Delete group")
+            expect(tab.open("topic?name=browsed").get_by_role("heading", name="browsed")).to_be_visible()
+            press(page, "Delete")
+            page.get_by_label("to confirm").fill("browsed")
+            confirm(page, "Delete topic")
+            wait_until(lambda: admin.topics.find("browsed") is None)
+            assert not tab.errors

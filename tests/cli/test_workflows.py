@@ -71,7 +71,7 @@ def test_a_topic_is_created_written_read_and_deleted(run: Run, cluster: Cluster)
     found = run("consume", "life", "--match-key", "^k3$", "--until-end", "--format", "{value}", *at).output.splitlines()
     assert found == lines[3::7]
 
-    assert "would delete topic 'life' with 500 records" in run("topics", "delete", "life", "--dry-run", *at).output
+    assert "would delete topic 'life' with up to 500 records" in run("topics", "delete", "life", "--dry-run", *at).output
     assert run("topics", "delete", "life", *at).exit_code == 0
     assert "life" not in run("topics", "list", *at).output
     events = json.loads(run("cluster", "events", "--from", "1h", "--topic", "life", "--output", "json", *at).stdout)

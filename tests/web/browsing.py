@@ -36,7 +36,7 @@ class Tab:
         self.page.on("pageerror", lambda error: self.errors.append(error.stack or str(error)))
         self.page.on("dialog", lambda dialog: (self.errors.append(f"a script has run: {dialog.message}"), dialog.dismiss()))
         self.page.on("console", self._on_message)
-        self.page.on("request", lambda one: one.url.removeprefix("blob:").startswith(url) or self.errors.append(one.url))
+        self.page.on("request", lambda one: one.url.startswith((url, "blob:")) or self.errors.append(one.url))
         self.page.on("response", lambda one: one.status == 500 and self.errors.append(f"status 500: {one.url}"))
 
     def open(self, link: str = "") -> Page:

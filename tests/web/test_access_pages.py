@@ -5,10 +5,13 @@ import json
 import pytest
 from playwright.sync_api import expect
 
-from quorumlog.admin import ErrorCode, Refused
-from tests.web.browsing import MARKUP
+from quorumlog.admin import Admin, ErrorCode, Refused, TopicPartition
+from quorumlog.admin.acls import Operation, ResourceType
+from quorumlog.admin.grants import acls_for
+from tests.web.browsing import MARKUP, NARROW, WIDE
 from tests.web.conftest import PASSWORD
 from tests.web.forms import confirm, fill, press
+from tests.web.producing import filled
 from tests.web.transacting import LARGE, enlarge_producer_ids, hide_transactional_id, open_transaction
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -30,6 +33,9 @@ def test_a_schema_is_checked_registered_compared_and_deleted(api, browse):
 
     page.get_by_role("link", name="Check or register").click()
     fill(page, Schema=record(ID, {"name": "note", "type": "string"}))
+    page.get_by_role("link", name="Differences").click()
+    expect(page.get_by_text("Nothing to compare")).to_be_visible()
+    page.get_by_role("link", name="Check or register").click()  # the draft is still there
     press(page, "Check")
     expect(page.get_by_text("the new field note has no default")).to_be_visible()
     expect(page.get_by_role("button", name="Register")).to_have_count(0)
@@ -75,6 +81,9 @@ def test_a_user_gets_permissions_and_a_quota(serve, secured, browse):
     fill(dialog, Repeat_the_password="one")
     confirm(page, "Create user")
     tab.check()
+    tab.show(NARROW, "light")
+    expect(page.get_by_role("button", name="Delete").first).to_be_in_viewport(ratio=1)
+    tab.show(WIDE, "light")
 
     page.get_by_role("row").filter(has_text=MARKUP).get_by_role("link", name="ACLs").click()
     press(page, "Add ACLs")
@@ -133,13 +142,34 @@ def test_a_cluster_without_a_registry_and_an_authorizer_says_so(api, browse, mon
 @pytest.mark.extended
 def test_a_user_without_permissions_sees_not_permitted(serve, secured, browse):
     tab = browse(serve(secured.servers))
-    page = tab.open("access")
+    page = tab.open()
     tab.log_in("ann", PASSWORD)
+    expect(page.get_by_role("heading", name="Topics", exact=True)).to_be_visible()
+    expect(tab.open("access").get_by_role("navigation", name="Views").get_by_role("link")).to_have_text(["Tenants"])
+    expect(tab.open("cluster").get_by_role("heading", name="Traffic")).to_be_visible()
+    expect(page.locator(".loading, [role=alert]")).to_have_count(0)
     for name, reason in (("users", "listing users"), ("acls", "listing ACLs"), ("quotas", "CLUSTER_AUTHORIZATION_FAILED")):
         tab.open(f"access?tab={name}")
         expect(page.get_by_role("alert").filter(has_text=reason)).to_contain_text("Not permitted")
     expect(tab.open("schemas").get_by_text("No subjects")).to_be_visible()
     expect(tab.open("transactions").get_by_text("No transactional ids")).to_be_visible()
+
+
+@pytest.mark.extended
+def test_a_restricted_user_is_offered_only_permitted_actions_and_no_lag_of_hidden_topics(serve, secured, browse):
+    seen, hidden = (filled(secured, [{"value": "x"}]) for _ in range(2))
+    actions = [(Operation.READ, (ResourceType.TOPIC, seen)), (Operation.DESCRIBE, (ResourceType.GROUP, "behind"))]
+    with Admin(secured.bootstrap_servers) as admin:
+        admin.users.create("rita", PASSWORD)
+        admin.groups.commit("behind", {TopicPartition(hidden, 0): 0})
+        admin.acls.create(acls := acls_for(["User:rita"], actions))
+        tab = browse(serve(secured.servers))
+        page = tab.open(f"records?topic={seen}")
+        tab.log_in("rita", PASSWORD)
+        expect(page.locator(".page-head button")).to_have_text(["Export", "Replay"])
+        expect(tab.open("group?name=behind").locator(".stat").first).to_contain_text("–no topic that you may see")
+        expect(page.locator(".page-head button")).to_have_count(0)
+        admin.acls.delete(acls)
 
 
 @pytest.mark.extended

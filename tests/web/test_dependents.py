@@ -18,7 +18,7 @@ def test_each_dialog_names_the_dependents(used, serve, browse):  # noqa: F811
     dialog = tab.page.get_by_role("dialog")
     for route, row, button, form, named in (
         ("topic?name=orders", None, "Delete", None, "subscription 'hook' pushes"),
-        ("group?name=jobs", None, "Delete", None, "queue 'jobs' keeps"),
+        ("group?name=jobs", None, "Delete", None, "belongs to a queue"),
         ("schema?subject=orders-value", None, "Delete subject", {}, "topic 'orders' validates"),
         ("access?tab=users", "ann", "Delete", None, "belongs to User:ann"),
         ("access?tab=users", "ann", "Change password", {"Password": "new", "Repeat_the_password": "new"}, "User:ann"),

@@ -1,6 +1,7 @@
 """Tests of the console's diagnostic findings, their suggested actions, and the node page."""
 
 from importlib.metadata import version
+from unittest.mock import ANY
 
 import pytest
 from playwright.sync_api import expect
@@ -51,6 +52,6 @@ def test_the_actions_need_their_permissions(serve, secured):
     ann.post("partition/election", {"topic": "orders", "partition": 0}, expect=403)
     ann.post("group/setting/preview", ASSIGNOR, name="billing", expect=403)
     ann.get("node/settings", node=1, expect=403)
-    assert admin.post("group/setting/preview", ASSIGNOR, name="billing") == {"old": "simple", "new": "all"}
+    assert admin.post("group/setting/preview", ASSIGNOR, name="billing") == {"old": "simple", "new": "all", "pin": ANY}
     admin.send("PUT", "group/setting", ASSIGNOR, name="billing")
     assert admin.post("group/setting/preview", ASSIGNOR, name="billing")["old"] == "all"

@@ -22,7 +22,7 @@ from tests.web.conftest import Api
 
 NOWHERE = "nowhere"  # no address: a request to the cluster fails before it opens a socket
 OPEN, WITH_LOGINS = Servers(NOWHERE), Servers(NOWHERE, Security("SASL_PLAINTEXT"))
-HARMLESS = {"session", "preview", "page", "count", "read", "search", "tail", "check", "explain"}
+HARMLESS = {"session", "preview", "page", "count", "export", "read", "search", "tail", "check", "explain"}
 WIDE_NUMBER = re.compile(r"(^|_)(offset|offsets|lag|producer_id|committed|timestamp)$")
 
 

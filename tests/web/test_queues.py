@@ -20,6 +20,11 @@ def test_queues_are_listed_with_their_jobs(api):
     assert (queue["name"], queue["dead_letters"], queue["waiting"], queue["workers"]) == ("images", "dlq.images", "3", 0)
 
 
+def test_the_group_of_a_queue_is_not_deleted_alone(api):
+    for refusal in (api.get("group/removal", name="images", expect=400), api.send("DELETE", "group", name="images", expect=400)):
+        assert "quorumlog queues delete images" in refusal["error"]["message"]
+
+
 @pytest.mark.extended
 @pytest.mark.slow
 def test_the_page_marks_jobs_without_workers(api, browse):

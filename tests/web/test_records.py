@@ -204,7 +204,7 @@ def test_a_csv_export_escapes_formulas_and_large_numbers(api, cluster):
     assert content.startswith(b"\xef\xbb\xbf")
     rows = list(csv.DictReader(io.StringIO(content.decode("utf-8-sig"), newline="")))
     assert {row["key"] for row in rows} == {"'+k"}
-    texts = ["'=1+1", "'\t'@SUM(A1)", "' -2", "'＝1", f"'{BIG}", "a;\"'=1\n'+2", '{"a": 1}']
+    texts = ["'=1+1", "'\t@SUM(A1)", "' -2", "'＝1", f"'{BIG}", 'a;"=1\n+2', '{"a": 1}']
     expected = [*((one, "text") for one in texts), ("'+/8=", "base64"), ("", "null")]
     assert [(row["value"], row["value_form"]) for row in rows] == expected
 

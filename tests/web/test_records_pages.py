@@ -14,7 +14,7 @@ from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.records.reading import Reader
 from tests.web.browsing import MARKUP
 from tests.web.conftest import PASSWORD
-from tests.web.producing import BIG, filled, letter, produce
+from tests.web.producing import BIG, filled, letter, produce, register
 
 pytestmark = pytest.mark.slow
 EXACT = f'{{"id":{BIG},"price":1.10,"id":[],"note":"a,\\"b:"}}'
@@ -53,8 +53,10 @@ def test_browse_inspect_and_produce(browse, api, cluster):
 
     press(page, "Produce")
     page.get_by_label("Value", exact=True).fill("by hand")
+    page.get_by_label("Headers").fill("Content-Type: text/plain\nns:id=a: b")
     press(page, "Send")
     expect(rows(page).first).to_contain_text("by hand")
+    assert list(cluster.records(topic)[-1].headers) == [("Content-Type", b"text/plain"), ("ns:id", b"a: b")]
 
 
 @pytest.mark.extended
@@ -68,26 +70,31 @@ def test_search_export_and_replay(browse, api, cluster):
     press(page, "Continue")
     expect(page.get_by_text("Complete: 120 matches")).to_be_visible()
 
+    tab.open(f"records?topic={topic}&tab=search&path=$.n<120&from=49&order=newest")
+    expect(page.get_by_text("Complete: 50 matches")).to_be_visible()
     press(page, "Export")
     press(page, "Preview")
+    with patch("quorumlog.web.console.api.common.STREAMS_MAX", 0):
+        press(page, "Download")
+        expect(page.get_by_role("dialog")).to_contain_text("too many searches")
     with page.expect_download() as download:
         press(page, "Download")
-    assert len(Path(download.value.path()).read_bytes().splitlines()) == 120
+    assert len(Path(download.value.path()).read_bytes().splitlines()) == 50
 
     press(page, "Replay")
     page.get_by_label("To the topic").fill(target)
     press(page, "Preview")
-    expect(page.get_by_role("dialog")).to_contain_text("120 records")
+    expect(page.get_by_role("dialog")).to_contain_text("50 records")
     assert not cluster.records(target)
     press(page.get_by_role("dialog"), "Replay")
     expect(page.get_by_text("Complete.")).to_be_visible()
-    assert len(cluster.records(target)) == 120
+    assert len(cluster.records(target)) == 50
     tab.check()
 
 
 @pytest.mark.extended
 def test_a_search_is_stopped_and_continued(browse, api, cluster):
-    topic = filled(cluster, [{"value": "a needle"}])
+    topic = filled(cluster, [{"value": "hay " * 500 + "a needle"}])
     is_closed = threading.Event()
 
     def silence(*_):
@@ -283,3 +290,7 @@ def test_binary_keys_can_be_told_apart_and_an_internal_topic_takes_no_records(br
         admin.groups.commit("readers", {TopicPartition(topic, 0): 1})
     expect(rows(tab.open("records?topic=__consumer_offsets")).filter(has_text="readers").first).to_be_visible()
     expect(page.get_by_role("button", name="Produce")).to_have_count(0)
+    register(cluster, topic)
+    for link, buttons in (("records?topic=_schemas", ["Export", "Replay", "Produce"]), ("topic?name=_schemas", [])):
+        expect(tab.open(link).locator(".page-head a.button")).to_be_visible()
+        expect(page.locator(".page-head button")).to_have_text(buttons)

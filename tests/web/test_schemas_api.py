@@ -50,7 +50,7 @@ def test_a_subject_is_registered_versioned_and_deleted(api, subject):
 def test_a_version_that_is_newer_than_the_preview_prevents_a_deletion(api):
     for text in (record(ID), record(ID, NOTE | {"default": ""})):
         register(api, "growing", text)
-    assert "version 2 since" in api.send("DELETE", "schema", subject="growing", last=1, expect=409)["error"]["message"]
+    assert "version 2 meanwhile" in api.send("DELETE", "schema", subject="growing", last=1, expect=409)["error"]["message"]
     assert len(api.send("DELETE", "schema", subject="growing", last=2)) == 2
 
 
@@ -170,3 +170,28 @@ def test_the_registry_applies_the_permissions_of_the_person(serve, secured):
     ann.get("schema", subject="secret-value", expect=403)
     ann.post("schemas", {"subject": "open-value", "text": '"long"'}, expect=403)
     ann.send("DELETE", "schema", subject="open-value", expect=403)
+
+
+@pytest.mark.parametrize(
+    ("kind", "old", "new", "said"),
+    [
+        ("AVRO", '["null", "string"]', '"string"', "note is now string, and was null or string"),
+        (
+            "AVRO",
+            '{"type": "array", "items": "string"}',
+            '{"type": "array", "items": "int"}',
+            "note is now array of int, and was",
+        ),
+        ("PROTOBUF", "int32", "string", "note is now string, and was int32"),
+    ],
+)
+def test_a_difference_names_the_field_and_its_whole_types(api, kind, old, new, said):
+    template = {
+        "AVRO": '{"type": "record", "name": "Order", "fields": [{"name": "note", "type": TYPE}]}',
+        "PROTOBUF": 'syntax = "proto3"; message Order { TYPE note = 1; }',
+    }[kind]
+    api.send("PUT", "schemas/level", {"subject": said, "level": "NONE"})
+    for field_type in (old, new):
+        api.post("schemas", {"subject": said, "type": kind, "text": template.replace("TYPE", field_type)})
+    (problem,) = api.get("schema/diff", subject=said, old=1, new=2)["new_reads_old"]
+    assert f"the type of the field {said}" in problem["text"]

@@ -1,6 +1,7 @@
 """Tests of the console's API for topics, including the previews of changes."""
 
 import time
+from unittest.mock import ANY
 
 import pytest
 
@@ -84,12 +85,17 @@ def test_the_preview_of_a_shorter_retention_counts_the_records(api, cluster, adm
     write(cluster, "kept", 2)
     assert api.post("topic/settings/preview", {"settings": {"retention.ms": str(168 * HOUR_MS)}}, name="kept") == {
         "changes": [{"name": "retention.ms", "old": str(999 * HOUR_MS), "new": str(168 * HOUR_MS)}],
-        "warnings": ["Records are deleted when they are older than 7 d. 3 records are that old now."],
+        "warnings": [
+            "Records are deleted when they are older than 7 d. Up to 3 records are that old now; those in a segment with newer "
+            "records stay as long as these."
+        ],
+        "pin": ANY,
     }
     inherit = {"settings": {"retention.ms": None}}
     assert api.post("topic/settings/preview", inherit, name="kept") == {
         "changes": [{"name": "retention.ms", "old": str(999 * HOUR_MS), "new": "-1"}],
         "warnings": [],
+        "pin": ANY,
     }
     assert admin.configs.of_topic("kept")["retention.ms"] == str(999 * HOUR_MS)
     api.send("PATCH", "topic/settings", inherit, name="kept")

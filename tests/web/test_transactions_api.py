@@ -50,6 +50,18 @@ def test_a_hanging_transaction_names_its_readers_and_is_aborted(api, cluster, mo
     assert open_in(api, topic) == []
 
 
+def test_a_later_transaction_than_that_of_the_preview_is_not_aborted(api, cluster):
+    topic = cluster.create_topic(partitions=1)
+    producer = open_transaction(cluster.bootstrap_servers, "busy", topic)
+    pin = api.get("transaction", name="busy")["pin"]
+    producer.commit_transaction(30)
+    producer.begin_transaction()
+    producer.produce(topic, b"later")
+    assert producer.flush(30) == 0
+    assert "has changed" in api.post("transaction/fence", {"name": "busy"}, pin=pin, expect=409)["error"]["message"]
+    producer.commit_transaction(30)
+
+
 def test_producer_ids_are_exact(api, cluster, monkeypatch):
     open_transaction(cluster.bootstrap_servers, "large", cluster.create_topic("large", partitions=1))
     enlarge_producer_ids(monkeypatch)

@@ -12,6 +12,7 @@ from . import (
     mirrors,
     nodes,
     operations,
+    permissions,
     queues,
     records,
     schemas,
@@ -24,6 +25,7 @@ from . import (
 
 AREAS = (
     session,
+    permissions,
     search,
     cluster,
     nodes,

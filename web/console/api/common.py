@@ -10,7 +10,7 @@ from typing import Annotated, Any
 from urllib.parse import quote
 
 import anyio
-from fastapi import Depends, Request
+from fastapi import Depends, Query, Request
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, TypeAdapter, WithJsonSchema
 from starlette.responses import StreamingResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -49,6 +49,7 @@ Int64 = Annotated[
     PlainSerializer(str, return_type=str, when_used="json"),
     WithJsonSchema({"type": "string", "format": "int64", "pattern": f"^{DECIMAL}$"}),
 ]
+Pinned = Annotated[str | None, Query(max_length=100, description="From the preview. If that is outdated, nothing is changed.")]
 Number = Annotated[int, Field(ge=0, lt=2**31)]  # of a partition or a node
 
 
@@ -139,9 +140,12 @@ def streamed_bytes(viewer: Viewer, chunks: Generator[bytes], media_type: str, fi
 
     After the first chunk, an error breaks the connection, so that the browser does not keep half a file.
     """
-    disposition = f"attachment; filename*=UTF-8''{quote(file_name, safe='')}"
-    headers = {"Content-Disposition": disposition}
-    return _Stream(viewer.user, _while_logged_in(viewer, chunks), media_type, headers, starts_now=True)
+    return _Stream(viewer.user, _while_logged_in(viewer, chunks), media_type, attachment(file_name), starts_now=True)
+
+
+def attachment(file_name: str) -> dict[str, str]:
+    """Return the header that makes a browser save a response as a file."""
+    return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(file_name, safe='')}"}
 
 
 def _while_logged_in(viewer: Viewer, items: Generator[Any]) -> Generator[Any]:

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from fastapi import APIRouter
 from pydantic import Field
 
-from quorumlog.admin import InvalidInput, NotFound, TopicPartition, evacuation
+from quorumlog.admin import InvalidInput, NotFound, TopicPartition, evacuation, previews
 from quorumlog.admin.balance import Plan
 from quorumlog.admin.diagnosis.departure import find_verdict
 from quorumlog.admin.diagnosis.state import read_state
@@ -15,7 +15,7 @@ from quorumlog.admin.moves import Assignment, spread
 from quorumlog.admin.units import bytes_per_s
 from quorumlog.web.console.viewers import Viewer
 
-from .common import Body, Number, Viewing, changes_nothing
+from .common import Body, Number, Pinned, Viewing, changes_nothing
 
 router = APIRouter(tags=["Operations"])
 
@@ -92,6 +92,7 @@ class PartitionMove:
     to: Sequence[int]
     copied_bytes: int | None = None
     share: float = 0.0
+    pin: str | None = None  # of the topic, in a preview
 
 
 @router.post("/node/preview")
@@ -133,6 +134,14 @@ def plan(viewer: Viewing) -> Plan:
     return viewer.cache("balance", 3, viewer.admin.balance.plan)
 
 
+@router.post("/balance/preview")
+@changes_nothing
+def preview_balance(request: Throttled, viewer: Viewing) -> Plan:
+    """Check the throttle, and show what the balancer would move."""
+    _ = request.bytes_per_s
+    return plan(viewer)
+
+
 @router.post("/balance", status_code=204)
 def start_balance(request: Throttled, viewer: Viewing) -> None:
     """Move replicas until the load is even."""
@@ -166,17 +175,19 @@ def preview_moves(request: MoveRequest, viewer: Viewing) -> list[PartitionMove]:
     _ = request.bytes_per_s
     partitions = viewer.admin.topics.describe(request.topic).partitions
     sizes = viewer.admin.logs.sizes(wanted)
+    pin = previews.of_partitions(viewer.admin, request.topic)
     planned = []
     for tp, nodes in wanted.items():
         if list(origin := partitions[tp.partition].replicas) != list(nodes):
             size = max(sizes[tp].values(), default=0)
-            planned.append(PartitionMove(*tp, origin, nodes, size * len({*nodes} - {*origin})))
+            planned.append(PartitionMove(*tp, origin, nodes, size * len({*nodes} - {*origin}), pin=pin.state))
     return planned
 
 
 @router.post("/moves", status_code=204)
-def start_moves(request: MoveRequest, viewer: Viewing) -> None:
+def start_moves(request: MoveRequest, viewer: Viewing, pin: Pinned = None) -> None:
     """Move partitions to other nodes."""
+    previews.of_partitions(viewer.admin, request.topic).require(pin)
     viewer.admin.moves.start(_wanted(request, viewer), bytes_per_s=request.bytes_per_s)
 
 

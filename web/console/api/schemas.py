@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from fastapi import APIRouter, Query
 from pydantic import Field
 
-from quorumlog.admin import AdminError, InvalidInput, NotFound
+from quorumlog.admin import InvalidInput, NotFound, previews
 from quorumlog.admin.schemas.deletion import Deletion, perform_deletion, plan_deletion
 from quorumlog.admin.schemas.directory import FILE_BYTES_MAX
 from quorumlog.admin.schemas.levels import change_level, own_level
@@ -250,10 +250,9 @@ def preview_deletion(
 def delete_schema(
     registry: Schemas, subject: Subject, version: OptionalNumber = None, permanent: bool = False, last: OptionalNumber = None
 ) -> list[RegisteredSchema]:
-    """Delete a subject or one version; with the `last` version of a preview, only if there is no newer one."""
+    """Delete a subject or one version; with the `last` version of a preview, only if that is still the last one."""
     plan = plan_deletion(registry, subject, version, permanent=permanent)
-    if last is not None and max(plan.ids) > last:
-        raise AdminError(f"{subject} has got version {max(plan.ids)} since the preview; nothing was deleted")
+    previews.of_schemas(plan).require(None if last is None else str(last))
     perform_deletion(registry, plan)
     return _deleted(plan)
 

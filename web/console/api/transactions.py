@@ -7,13 +7,13 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Query
 from pydantic import Field
 
-from quorumlog.admin import Admin, AdminError, InvalidInput, TopicPartition
+from quorumlog.admin import Admin, AdminError, InvalidInput, TopicPartition, previews
 from quorumlog.admin.diagnosis.transactions import Barrier, barriers, readers_of
 from quorumlog.admin.errors import partly
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.transactions import MAX_TIMEOUT_MS, PATIENCE_MS, Transaction, seconds_since
 
-from .common import Body, Int64, Number, Viewing
+from .common import Body, Int64, Number, Pinned, Viewing
 
 router = APIRouter(tags=["Transactions"])
 
@@ -65,6 +65,7 @@ class TransactionDetail:
     age_s: int | None
     timeout_s: float
     partitions: list[TransactionPartition]
+    pin: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +142,7 @@ def describe_transaction(viewer: Viewing, name: Annotated[str, Query(min_length=
         _age_s(transaction),
         _timeout_s(transaction),
         partitions,
+        previews.of_transaction(transaction).state,
     )
 
 
@@ -162,9 +164,10 @@ def abort_hanging(viewer: Viewing, wanted: HangingTransaction) -> None:
 
 
 @router.post("/transaction/fence")
-def fence_producer(viewer: Viewing, wanted: TransactionalId) -> None:
+def fence_producer(viewer: Viewing, wanted: TransactionalId, pin: Pinned = None) -> None:
     """Abort the open transaction of an id on all partitions, and refuse its present producer from now on."""
-    viewer.admin.transactions.describe(wanted.name)  # fencing would create an id that does not exist
+    transaction = viewer.admin.transactions.describe(wanted.name)  # fencing would create an id that does not exist
+    previews.of_transaction(transaction).require(pin)
     viewer.admin.transactions.fence(wanted.name)
 
 

@@ -1,5 +1,6 @@
 // The frame around the pages: the login, the navigation, the search box and the cluster's health.
 import { get, send, session } from "./lib/api.js";
+import { useMay, useReadPermissions } from "./lib/permissions.js";
 import { href, route } from "./lib/route.js";
 import { theme, toggleTheme } from "./lib/theme.js";
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./lib/ui.js";
@@ -26,6 +27,9 @@ function Frame({ user, is_read_only, version }) {
   const { page, params } = route.use();
   const { view, section } = Object.hasOwn(PAGES, page) ? PAGES[page] : { view: Unknown };
   const subject = JSON.stringify([page, params.name, params.subject]);
+  useReadPermissions({ page, params });
+  const isAtWrongStart = !useMay()("cluster:describe") && /^#?\/?$/.test(location.hash);
+  useEffect(() => void (isAtWrongStart && location.replace(href("topics"))), [isAtWrongStart]);
   const main = useRef();
   useEffect(() => {
     main.current.focus({ preventScroll: true });

@@ -20,7 +20,17 @@ from quorumlog.admin.acls import (
 )
 from quorumlog.admin.diagnosis import spelling
 from quorumlog.admin.diagnosis.access import UNNAMED_HOST, explain_access, read_policy, sentence, word_of
-from quorumlog.admin.grants import ROLES, TYPES, WORDS, Resource, acls_for, principal, without_effect, without_meaning
+from quorumlog.admin.grants import (
+    ROLES,
+    TYPES,
+    WORDS,
+    Resource,
+    acls_for,
+    likely_mistakes,
+    principal,
+    without_effect,
+    without_meaning,
+)
 from quorumlog.admin.suggest import unknown
 from quorumlog.web.console.api.common import Body, Viewing, changes_nothing
 from quorumlog.web.console.viewers import Viewer
@@ -81,7 +91,7 @@ class Rules:
 
 @dataclass(frozen=True, slots=True)
 class GrantPlan:
-    """The ACLs of a grant, split into new and existing ones, with warnings about those that have no effect."""
+    """The ACLs of a grant, split into new and existing ones, with warnings about those that may be mistakes."""
 
     new: list[ShownRule]
     existing: list[ShownRule]
@@ -111,14 +121,14 @@ class NamedResource(Body):
 class Grant(Body):
     """A request to allow or deny a user either `operations` on each resource, or the operations of a `role`.
 
-    A producer writes to topics and with transactional ids; a consumer reads topics, in groups. `as_written` accepts names that
-    look like mistakes.
+    A producer writes to topics and with transactional ids; a consumer reads topics, in groups; a reader reads topics, and
+    can change nothing. `as_written` accepts names that look like mistakes.
     """
 
     user: Annotated[str, Field(min_length=1)]
     resources: Annotated[list[NamedResource], Field(min_length=1, max_length=ITEMS_MAX)]
     operations: Annotated[tuple[str, ...], Field(max_length=ITEMS_MAX)] = ()
-    role: Literal["producer", "consumer"] | None = None
+    role: Literal["producer", "consumer", "reader"] | None = None
     is_prefix: bool = False
     deny: bool = False
     host: Annotated[str, Field(min_length=1)] = WILDCARD
@@ -224,7 +234,7 @@ def _actions(grant: Grant) -> list[tuple[Operation, Resource]]:
 def _plan(viewer: Viewer, wanted: list[Acl]) -> GrantPlan:
     stored = set(viewer.admin.acls.describe(AclFilter(principal=wanted[0].principal)))
     new, existing = ([_shown(acl) for acl in wanted if (acl in stored) is is_held] for is_held in (False, True))
-    return GrantPlan(new, existing, without_effect(wanted, read_policy(viewer.admin)))
+    return GrantPlan(new, existing, [*without_effect(wanted, read_policy(viewer.admin)), *likely_mistakes(viewer.admin, wanted)])
 
 
 def _resource(word: str, name: str) -> Resource:

@@ -6,9 +6,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from pydantic import Field
 
+from quorumlog.admin import previews
 from quorumlog.admin.diagnosis.access import check_tenant_users
 from quorumlog.admin.tenants import Tenant
-from quorumlog.web.console.api.common import Body, Int64, Viewing
+from quorumlog.web.console.api.common import Body, Int64, Pinned, Viewing
 
 from .spelling import refuse_misspelling
 
@@ -28,6 +29,7 @@ class TenantRow:
     users: list[str]
     limits: dict[str, str]
     defaults: dict[str, str]
+    pin: str
     topics: int | None
     partitions: int | None
     stored_bytes: Int64 | None
@@ -78,8 +80,9 @@ def alter_tenant(viewer: Viewing, wanted: TenantChange) -> None:
 
 
 @router.delete("/tenant")
-def delete_tenant(viewer: Viewing, name: Annotated[str, Query(min_length=1)]) -> None:
+def delete_tenant(viewer: Viewing, name: Annotated[str, Query(min_length=1)], pin: Pinned = None) -> None:
     """Delete a tenant; its topics, groups, subjects and users stay."""
+    previews.of_tenant(viewer.admin.tenants.describe(name)).require(pin)
     viewer.admin.tenants.delete(name)
 
 
@@ -87,4 +90,5 @@ def _row(tenant: Tenant) -> TenantRow:
     used = (
         (None, None, None) if tenant.usage is None else (tenant.usage.topics, tenant.usage.partitions, tenant.usage.stored_bytes)
     )
-    return TenantRow(tenant.name, tenant.prefix, tenant.users, tenant.limits, tenant.defaults, *used)
+    pin = previews.of_tenant(tenant)
+    return TenantRow(tenant.name, tenant.prefix, tenant.users, tenant.limits, tenant.defaults, pin.state, *used)

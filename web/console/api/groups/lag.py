@@ -6,10 +6,12 @@ from dataclasses import dataclass
 
 from fastapi import APIRouter
 
+from quorumlog.admin import previews
 from quorumlog.admin.diagnosis.findings import Finding
 from quorumlog.admin.diagnosis.groups import PartitionLag, first_unread, unread_offsets, waiting_s
 from quorumlog.admin.diagnosis.groups_explained import explain_group
-from quorumlog.web.console.api.common import Int64, Viewing
+from quorumlog.admin.resets import offsets_of
+from quorumlog.web.console.api.common import Int64, Pinned, Viewing
 from quorumlog.web.console.api.findings import ShownFinding, shown_fields
 from quorumlog.web.console.api.polled import PARTITIONS_PER_S, TREND_POINTS, Name, all_groups, one_group
 from quorumlog.web.console.history import Point
@@ -139,6 +141,15 @@ class ShareDeliveries:
     oldest_lock_member: str | None
 
 
+@dataclass(frozen=True, slots=True)
+class GroupRemoval:
+    """What the deletion of a group would delete: its committed offsets in so many partitions and topics."""
+
+    partitions: int
+    topics: int
+    pin: str
+
+
 @router.get("/groups")
 def list_groups(viewer: Viewing) -> list[GroupRow]:
     """List the consumer groups with their lag."""
@@ -246,7 +257,21 @@ def explain(viewer: Viewing, name: Name) -> GroupExplanation:
     return GroupExplanation([finding(reason) for reason in explanation.reasons], waiting_s, min(commits, default=None))
 
 
+@router.get("/group/removal")
+def preview_group_removal(viewer: Viewing, name: Name) -> GroupRemoval:
+    """Say what the deletion of a group would delete. A group with members, and that of a queue, are refused."""
+    admin = viewer.admin
+    admin.queues.refuse_deletion_of_group(name)
+    if not admin.groups.require_idle(name):
+        raise admin.groups.not_found(name)
+    pin = previews.of_groups(admin, [name])
+    offsets = offsets_of(admin, name)
+    return GroupRemoval(len(offsets), len({partition.topic for partition in offsets}), pin.state)
+
+
 @router.delete("/group")
-def delete_group(viewer: Viewing, name: Name) -> None:
+def delete_group(viewer: Viewing, name: Name, pin: Pinned = None) -> None:
     """Delete a group that has no members, and its committed offsets."""
+    viewer.admin.queues.refuse_deletion_of_group(name)
+    previews.of_groups(viewer.admin, [name]).require(pin)
     viewer.admin.groups.delete(name)

@@ -4,8 +4,9 @@ from dataclasses import dataclass
 
 from fastapi import APIRouter
 
+from quorumlog.admin import previews
 from quorumlog.admin.configs import Resource, values_of
-from quorumlog.web.console.api.common import Body, Viewing, changes_nothing
+from quorumlog.web.console.api.common import Body, Pinned, Viewing, changes_nothing
 from quorumlog.web.console.api.polled import Name
 
 router = APIRouter()
@@ -20,6 +21,7 @@ class GroupSetting(Body):
 class GroupSettingPreview:
     old: str | None
     new: str
+    pin: str
 
 
 @router.post("/group/setting/preview")
@@ -29,10 +31,12 @@ def preview_group_setting(viewer: Viewing, name: Name, wanted: GroupSetting) -> 
     configs = viewer.admin.configs
     group = Resource.group(name)
     configs.alter(group, {wanted.setting: wanted.value}, validate_only=True)
-    return GroupSettingPreview(values_of(configs.describe(group)).get(wanted.setting), wanted.value)
+    pin = previews.of_settings(viewer.admin, group)
+    return GroupSettingPreview(values_of(configs.describe(group)).get(wanted.setting), wanted.value, pin.state)
 
 
 @router.put("/group/setting", status_code=204)
-def change_group_setting(viewer: Viewing, name: Name, wanted: GroupSetting) -> None:
+def change_group_setting(viewer: Viewing, name: Name, wanted: GroupSetting, pin: Pinned = None) -> None:
     """Change one setting of a group."""
+    previews.of_settings(viewer.admin, Resource.group(name)).require(pin)
     viewer.admin.configs.alter(Resource.group(name), {wanted.setting: wanted.value})

@@ -1,13 +1,12 @@
 """Pages of records, and single records."""
 
-from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Annotated, Literal
 
 from confluent_kafka import Message
 from fastapi import APIRouter
 from pydantic import Field
-from starlette.responses import StreamingResponse
+from starlette.responses import Response
 
 from quorumlog.admin import NotFound, partly
 from quorumlog.admin.records.paging import QUIET_S, find_page
@@ -15,7 +14,7 @@ from quorumlog.admin.records.positions import Span, spans
 from quorumlog.admin.records.reading import partition_of
 from quorumlog.admin.topics import LATEST
 from quorumlog.admin.wording import amount
-from quorumlog.web.console.api.common import Int64, Number, Viewing, changes_nothing, streamed_bytes
+from quorumlog.web.console.api.common import Int64, Number, Viewing, attachment, changes_nothing
 from quorumlog.web.console.viewers import Viewer
 
 from .decoders import Choice
@@ -57,6 +56,7 @@ class RecordLogs:
     end: Int64
     notes: list[str]
     is_internal: bool = False  # clients cannot write to it
+    is_of_cluster: bool = False  # internal, or `_schemas`
 
 
 class PageRequest(Source):
@@ -105,7 +105,7 @@ def record_logs(viewer: Viewing, topic: Name, partition: Number | None = None) -
     start = min(span.start for span in ranges)
     end = max(span.end for span in ranges)
     described = viewer.admin.topics.describe(topic)
-    return RecordLogs(len(described.partitions), count, start, end, logs.notes, described.is_internal)
+    return RecordLogs(len(described.partitions), count, start, end, logs.notes, described.is_internal, described.is_of_cluster)
 
 
 @router.post("/records/page")
@@ -150,19 +150,17 @@ def one_record(
     return OneRecord(show(_read(viewer, topic, partition, offset), decoder, IN_FULL), notes_of(decoder))
 
 
-@router.get("/record/bytes", response_class=StreamingResponse)
+@router.get("/record/bytes", response_class=Response)
 def record_bytes(
     viewer: Viewing, topic: Name, partition: Number, offset: Int64, part: Literal["key", "value"] = "value"
-) -> StreamingResponse:
+) -> Response:
     """Download the stored bytes of a record's key or value as a file."""
-
-    def chunks() -> Generator[bytes]:
-        message = _read(viewer, topic, partition, offset)
-        if (content := message.key() if part == "key" else message.value()) is None:
-            raise NotFound(f"the record at {topic}-{partition}, offset {offset} has no {part}")
-        yield content
-
-    return streamed_bytes(viewer, chunks(), "application/octet-stream", f"{topic}-{partition}-{offset}-{part}.bin")
+    message = _read(viewer, topic, partition, offset)
+    if (content := message.key() if part == "key" else message.value()) is None:
+        raise NotFound(f"the record at {topic}-{partition}, offset {offset} has no {part}")
+    return Response(
+        content, media_type="application/octet-stream", headers=attachment(f"{topic}-{partition}-{offset}-{part}.bin")
+    )
 
 
 def _read(viewer: Viewer, topic: str, partition: int, offset: int) -> Message:

@@ -10,29 +10,36 @@ from starlette.responses import StreamingResponse
 from quorumlog.admin import AdminError
 from quorumlog.admin.records.exporting import csv_head, csv_rows, json_lines
 from quorumlog.admin.records.searching import Search
-from quorumlog.web.console.api.common import Viewing, streamed_bytes
+from quorumlog.web.console.api.common import Viewing, changes_nothing, streamed_bytes
 
-from .selection import Ranged, all_matches, gapless_reader_of
+from .selection import Previewed, all_matches, gapless_reader_of
 
 router = APIRouter()
 MEDIA_TYPES = {"jsonl": "application/x-ndjson", "csv": "text/csv; charset=utf-8"}
 CHUNK_BYTES, CHUNK_S = 256 << 10, 0.25
 
 
-class ExportRequest(Ranged):
+class ExportRequest(Previewed):
     """A request to download records as JSON lines or CSV.
 
-    JSON lines have the stored bytes. CSV is decoded, and has an apostrophe before what a spreadsheet would compute.
+    JSON lines have the stored bytes. CSV is decoded, and has an apostrophe before a cell that a spreadsheet would compute.
     """
 
     format: Literal["jsonl", "csv"] = "jsonl"
+
+
+@router.post("/records/export", response_class=StreamingResponse)
+@changes_nothing
+def export_previewed_records(viewer: Viewing, request: ExportRequest) -> StreamingResponse:
+    """Download records as with GET. The cursors of a topic with many partitions are too long for a URL."""
+    return export_records(viewer, request)
 
 
 @router.get("/records/export", response_class=StreamingResponse)
 def export_records(viewer: Viewing, request: Annotated[ExportRequest, Query()]) -> StreamingResponse:
     """Download the matching committed records as a file. After an error, its last line says so and the connection breaks."""
     decoder = request.decoder(viewer)
-    wanted = request.spans(viewer)
+    wanted = request.offsets(viewer)
     is_csv = request.format == "csv"
     accepts = request.accepts(decoder)
 

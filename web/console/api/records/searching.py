@@ -3,7 +3,8 @@
 import time
 from collections import deque
 from collections.abc import Generator
-from dataclasses import dataclass
+from contextlib import closing
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated
 
@@ -12,23 +13,33 @@ from fastapi import APIRouter
 from pydantic import Field
 from starlette.responses import StreamingResponse
 
-from quorumlog.admin.records.positions import END, ENDLESS, Span
-from quorumlog.admin.records.searching import Search
+from quorumlog.admin.records.decoding import LenientDecoder
+from quorumlog.admin.records.searching import Search, excerpt
+from quorumlog.admin.schemas.decoder import VALUE
 from quorumlog.web.console.api.common import LINES, Int64, Viewing, changes_nothing, streamed
 
 from .selection import Columns, Cursor, Filtered, GoalText, ends_of, logs_of, reader_of, remaining_spans, starts_of
-from .shown import ShownRecord, notes_of, show
+from .shown import IN_LIST, ShownRecord, notes_of, show
+from .tailing import Tail
 
 router = APIRouter()
 LINE_S = 0.25
 TAIL_RECORDS_MAX = 200  # in one line
-TAIL = {"fetch.wait.max.ms": 500}  # an idle tail must cost the nodes little
 
 
 class TailRequest(Filtered):
     """A request to follow the new records that match a filter."""
 
     columns: Columns = ()
+
+    def show(self, message: Message, decoder: LenientDecoder) -> ShownRecord:
+        """Prepare a match for a list. A long value is shown from the place where it has the text."""
+        record = show(message, decoder, columns=self.columns)
+        if record.value and record.value.is_cut and record.value.form != "hex" and self.text:
+            value = decoder.decoded(message, VALUE) or b""
+            if text := excerpt(value, self.text, is_regex=self.is_regex, size=IN_LIST.content):
+                return replace(record, value=replace(record.value, text=text))
+        return record
 
 
 class SearchRequest(TailRequest):
@@ -65,12 +76,15 @@ class TailProgress:
     """One line of a live tail.
 
     `records` are the newest matches since the last line, the oldest first. `read` and `skipped` count from the start.
+
+    `problem` says why new records may not arrive now.
     """
 
     records: list[ShownRecord]
     read: Int64
     skipped: Int64
     notes: list[str]
+    problem: str | None
 
 
 @router.post("/records/search", response_model=SearchProgress, response_description=LINES)
@@ -95,7 +109,7 @@ def search_records(viewer: Viewing, request: SearchRequest) -> StreamingResponse
         matches: list[ShownRecord] = []
         started_s = last_s = time.monotonic()
         with reader_of(viewer) as reader:
-            search = Search(reader, wanted, accepts, partial(show, decoder=decoder, columns=request.columns))
+            search = Search(reader, wanted, accepts, partial(request.show, decoder=decoder))
             yield line()
             for batch in (search.backward if is_backward else search.forward)(request.matches_max):
                 matches = matches + batch
@@ -115,23 +129,22 @@ def tail_records(viewer: Viewing, request: TailRequest) -> StreamingResponse:
     decoder = request.decoder(viewer)
     logs = logs_of(viewer, request)
     accepts = request.accepts(decoder)
-    starts = {partition: log.end for partition, log in logs.spans.items()}
-    wanted = {partition: Span(start, ENDLESS) for partition, start in (starts | dict.fromkeys(logs.missing, END)).items()}
+    tail = Tail(viewer, request, logs)
 
     def lines() -> Generator[TailProgress]:
         newest = deque[Message](maxlen=TAIL_RECORDS_MAX)
         read = 0
         unsent = 0
         last_s = 0.0
-        with reader_of(viewer, TAIL) as reader:
-            for batch in reader.batches(wanted, None):
+        with closing(tail.batches()) as batches:
+            for batch in batches:
                 newest += (matches := batch if accepts is None else list(filter(accepts, batch)))
                 read = read + len(batch)
                 unsent = unsent + len(matches)
                 if time.monotonic() - last_s >= LINE_S:
                     unsent -= len(newest)
-                    records = [show(message, decoder, columns=request.columns) for message in newest]
-                    yield TailProgress(records, read, unsent, notes_of(decoder))
+                    records = [request.show(message, decoder) for message in newest]
+                    yield TailProgress(records, read, unsent, notes_of(decoder), tail.problem)
                     newest.clear()
                     last_s = time.monotonic()
 

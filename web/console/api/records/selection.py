@@ -9,7 +9,7 @@ from typing import Annotated, Any
 from confluent_kafka import Message
 from pydantic import Field
 
-from quorumlog.admin import InvalidInput, PartialFailure, TopicPartition, Unavailable
+from quorumlog.admin import InvalidInput, PartialFailure, TopicPartition, Unavailable, previews
 from quorumlog.admin.records.continuity import same_topic
 from quorumlog.admin.records.decoding import LenientDecoder
 from quorumlog.admin.records.filters import Accepts
@@ -89,6 +89,24 @@ class Ranged(Filtered):
         for bound in goals:
             _refuse_unix_time(bound, lambda: spans(viewer.admin, partitions))
         return spans(viewer.admin, partitions, *goals)
+
+
+class Previewed(Ranged):
+    """A range of records. With `since`, `until` and `pin` from a count, it covers the offsets that were counted."""
+
+    since: Cursor = ""
+    until: Cursor = ""
+    pin: Annotated[str | None, Field(max_length=100)] = None
+
+    def offsets(self, viewer: Viewer) -> Spans:
+        """Return the offset ranges to read. Raises Changed.
+
+        The cursors override the positions: an age or a shift would select other records than in the preview.
+        """
+        previews.of_topic(viewer.admin, self.topic).require(self.pin)
+        ranged = self.model_copy(update={"start": "" if self.since else self.start, "end": "" if self.until else self.end})
+        ranges = after(ranged.spans(viewer), self.since) if self.since else ranged.spans(viewer)
+        return before(ranges, self.until) if self.until else ranges
 
 
 @dataclass(frozen=True, slots=True)

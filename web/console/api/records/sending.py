@@ -11,7 +11,7 @@ from fastapi import APIRouter
 from pydantic import Field
 from starlette.responses import StreamingResponse
 
-from quorumlog.admin import InvalidInput
+from quorumlog.admin import InvalidInput, previews
 from quorumlog.admin.records.lines import LineError, Record
 from quorumlog.admin.records.producing import Sending, send_one
 from quorumlog.admin.records.resending import resend
@@ -25,7 +25,7 @@ from quorumlog.web.console.api.registry import registry_for
 from quorumlog.web.console.viewers import Viewer
 
 from .searching import LINE_S
-from .selection import Cursor, Name, Ranged, Spans, after, all_matches, before, ends_of, gapless_reader_of, reader_of, starts_of
+from .selection import Name, Previewed, Ranged, all_matches, ends_of, gapless_reader_of, reader_of, starts_of
 from .shown import ShownRecord, notes_of, show
 
 router = APIRouter()
@@ -79,7 +79,7 @@ class CountRequest(Ranged):
 class Counted:
     """The result of counting matching records.
 
-    `matches` were found in `done` of `total` offsets. A replay with this `since` and `until` covers the same offsets.
+    `matches` were found in `done` of `total` offsets. An export or a replay takes `since`, `until` and `pin`.
     """
 
     matches: Int64
@@ -88,10 +88,11 @@ class Counted:
     first: list[ShownRecord]
     since: str
     until: str
+    pin: str
     notes: list[str]
 
 
-class ReplayRequest(Ranged):
+class ReplayRequest(Previewed):
     """A request to copy matching records to the topic `target`.
 
     The records get the current time, unless `keeps_times` is set. The replay then stops at a record that the target's retention
@@ -100,17 +101,6 @@ class ReplayRequest(Ranged):
 
     target: Name
     keeps_times: bool = False
-    since: Cursor = ""
-    until: Cursor = ""
-
-    def offsets(self, viewer: Viewer) -> Spans:
-        """Return the offset ranges to replay.
-
-        The cursors override the positions: an age or a shift would select other records than in the preview.
-        """
-        ranged = self.model_copy(update={"start": "" if self.since else self.start, "end": "" if self.until else self.end})
-        ranges = after(ranged.spans(viewer), self.since) if self.since else ranged.spans(viewer)
-        return before(ranges, self.until) if self.until else ranges
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +138,7 @@ def produce_record(viewer: Viewing, request: NewRecord) -> Produced:
 def count_records(viewer: Viewing, request: CountRequest) -> Counted:
     """Count the matching records for at most two seconds, as the preview of an export or a replay."""
     decoder = request.decoder(viewer)
+    pin = previews.of_topic(viewer.admin, request.topic)
     wanted = request.spans(viewer)
     first = list[ShownRecord]()
     accepts = request.accepts(decoder)
@@ -160,7 +151,7 @@ def count_records(viewer: Viewing, request: CountRequest) -> Counted:
             if time.monotonic() > deadline_s:
                 break
     return Counted(
-        search.matches, search.done, search.total, first, starts_of(wanted), ends_of(wanted), notes + notes_of(decoder)
+        search.matches, search.done, search.total, first, starts_of(wanted), ends_of(wanted), pin.state, notes + notes_of(decoder)
     )
 
 

@@ -5,13 +5,15 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from fastapi import APIRouter
-from pydantic import Field
+from pydantic import AfterValidator, Field
 
-from quorumlog.admin import AdminError
+from quorumlog.admin import previews
 from quorumlog.admin.configs import Resource
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.diagnosis import consequences
 from quorumlog.admin.errors import if_permitted
-from quorumlog.web.console.api.common import Body, Int64, Viewing, changes_nothing
+from quorumlog.admin.units import setting_value
+from quorumlog.web.console.api.common import Body, Int64, Pinned, Viewing, changes_nothing
 from quorumlog.web.console.api.polled import Name
 
 router = APIRouter()
@@ -21,19 +23,24 @@ Value = Annotated[str, Field(max_length=8000)]
 SETTINGS_MAX = 200
 
 
+def _without_units(settings: dict[str, str | None]) -> dict[str, str | None]:
+    """Convert values such as 7d and 1GiB to the numbers that their settings take."""
+    return {name: value and setting_value(name, value) for name, value in settings.items()}
+
+
 class NewTopic(Body):
     """A topic to create. Without `partitions` or `replication_factor`, the cluster's defaults apply."""
 
     name: Name
     partitions: Count | None = None
     replication_factor: Annotated[int, Field(ge=1, le=2**15 - 1)] | None = None
-    settings: dict[Name, Value] = Field(default_factory=dict, max_length=SETTINGS_MAX)
+    settings: Annotated[dict[Name, Value], AfterValidator(_without_units)] = Field(default_factory=dict, max_length=SETTINGS_MAX)
 
 
 class SettingChanges(Body):
     """Changes to the settings of a topic. Null resets a setting to its default. Other settings do not change."""
 
-    settings: Annotated[dict[Name, Value | None], Field(min_length=1, max_length=SETTINGS_MAX)]
+    settings: Annotated[dict[Name, Value | None], Field(min_length=1, max_length=SETTINGS_MAX), AfterValidator(_without_units)]
 
 
 class MorePartitions(Body):
@@ -64,6 +71,7 @@ class TopicShape:
     partitions: int | None
     replication_factor: int | None
     warnings: Sequence[str] = ()
+    pin: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,11 +85,12 @@ class SettingChange:
 class SettingsPreview:
     changes: Sequence[SettingChange]
     warnings: Sequence[str]
+    pin: str
 
 
 @dataclass(frozen=True, slots=True)
 class TopicRemoval:
-    """What the deletion of a topic would delete. `records` counts only the partitions that have a leader."""
+    """What the deletion of a topic would delete. `records` counts the offsets of the partitions that have a leader."""
 
     id: str
     partitions: int
@@ -132,15 +141,22 @@ def preview_topic_settings(viewer: Viewing, name: Name, wanted: SettingChanges) 
     resource = Resource.topic(name)
     topic = admin.topics.describe(name)
     admin.configs.alter(resource, wanted.settings, validate_only=True)
+    pin = previews.of_settings(admin, resource)
     old, new = consequences.before_and_after(admin, name, wanted.settings)
     changes = [SettingChange(key, old.get(key), new[key]) for key in wanted.settings]
-    return SettingsPreview(changes, consequences.of_settings(admin, topic, old, new))
+    return SettingsPreview(changes, consequences.of_settings(admin, topic, old, new), pin.state)
 
 
 @router.patch("/topic/settings")
-def change_topic_settings(viewer: Viewing, name: Name, wanted: SettingChanges) -> None:
-    """Change settings of a topic."""
-    viewer.admin.configs.alter(Resource.topic(viewer.admin.topics.describe(name).name), wanted.settings)
+def change_topic_settings(viewer: Viewing, name: Name, wanted: SettingChanges, pin: Pinned = None) -> None:
+    """Change settings of a topic. A change that can lose records needs the `pin` of its preview."""
+    admin = viewer.admin
+    resource = Resource.topic(admin.topics.describe(name).name)
+    if pin is None:
+        risks = consequences.of_alteration(admin, resource, wanted.settings)
+        require_consent(risks, is_given=False, option="the parameter `pin` from a preview")
+    previews.of_settings(admin, resource).require(pin)
+    admin.configs.alter(resource, wanted.settings)
 
 
 @router.post("/topic/partitions/preview")
@@ -151,12 +167,13 @@ def preview_partitions(viewer: Viewing, name: Name, wanted: MorePartitions) -> T
     viewer.admin.topics.check_partitions(name, wanted.count)
     settings = if_permitted(lambda: viewer.admin.configs.of_topic(name)) or {}
     warnings = consequences.of_more_partitions(settings)
-    return TopicShape(wanted.count, topic.replication_factor, warnings)
+    return TopicShape(wanted.count, topic.replication_factor, warnings, previews.of_partitions(viewer.admin, name).state)
 
 
 @router.post("/topic/partitions")
-def add_partitions(viewer: Viewing, name: Name, wanted: MorePartitions) -> TopicShape:
+def add_partitions(viewer: Viewing, name: Name, wanted: MorePartitions, pin: Pinned = None) -> TopicShape:
     """Increase the number of partitions of a topic."""
+    previews.of_partitions(viewer.admin, name).require(pin)
     topic = viewer.admin.topics.add_partitions(name, wanted.count)
     return TopicShape(len(topic.partitions), topic.replication_factor)
 
@@ -170,9 +187,7 @@ def preview_topic_removal(viewer: Viewing, name: Name) -> TopicRemoval:
 
 
 @router.delete("/topic")
-def delete_topic(viewer: Viewing, name: Name, topic_id: str | None = None) -> None:
+def delete_topic(viewer: Viewing, name: Name, topic_id: Pinned = None) -> None:
     """Delete a topic and all its records; with the id from a preview, only if it is still the same topic."""
-    current_id = str(viewer.admin.topics.describe(name).id)
-    if topic_id not in (None, current_id):
-        raise AdminError(f"topic {name!r} was deleted and created again since the preview; nothing was deleted")
+    previews.of_topic(viewer.admin, name).require(topic_id)
     viewer.admin.topics.delete(name)

@@ -6,9 +6,10 @@ from typing import Annotated
 from fastapi import APIRouter
 from pydantic import Field
 
-from quorumlog.admin import AdminError, InvalidInput, PartialFailure
+from quorumlog.admin import InvalidInput, PartialFailure
 from quorumlog.admin.delays import ENABLE
 from quorumlog.admin.errors import if_permitted
+from quorumlog.admin.pins import topic_pin
 from quorumlog.web.console.api.common import Body, Int64, Number, Viewing
 from quorumlog.web.console.api.polled import Name
 
@@ -17,7 +18,7 @@ router = APIRouter()
 
 @dataclass(frozen=True, slots=True)
 class EmptyingPreview:
-    """What emptying a topic would delete. `ends` has the end offset of each partition."""
+    """What emptying a topic would delete. `records` counts offsets, and `ends` has the end offset of each partition."""
 
     id: str
     records: Int64
@@ -55,8 +56,7 @@ def empty_topic(viewer: Viewing, name: Name, previewed: Emptying) -> None:
     if min(previewed.ends.values()) < 0:  # negative offsets have special meanings in the protocol
         raise InvalidInput("an end offset must not be negative")
     topic = viewer.admin.topics.describe(name)
-    if previewed.id != str(topic.id):
-        raise AdminError(f"topic {name!r} was deleted and created again since the preview; nothing was deleted")
+    topic_pin(topic).require(previewed.id)
     ends = {partition: previewed.ends[partition.partition] for partition in topic.places(previewed.ends)}
     try:
         viewer.admin.topics.delete_records(ends)

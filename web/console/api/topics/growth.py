@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 from fastapi import APIRouter
 
-from quorumlog.admin import growth
+from quorumlog.admin import growth, previews
 from quorumlog.admin.wording import counted
-from quorumlog.web.console.api.common import Int64, Viewing, changes_nothing
+from quorumlog.web.console.api.common import Int64, Pinned, Viewing, changes_nothing
 from quorumlog.web.console.api.polled import Name
 
 from .changes import MorePartitions, TopicShape
@@ -53,12 +53,15 @@ def preview_growth(viewer: Viewing, name: Name, wanted: MorePartitions) -> Topic
         f"Group {group.group} has {counted(group.records, 'record')} to read before it gets all new partitions."
         for group in plan.groups
     ]
-    return TopicShape(plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings])
+    return TopicShape(
+        plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings], previews.of_partitions(viewer.admin, name).state
+    )
 
 
 @router.post("/topic/growth")
-def begin_growth(viewer: Viewing, name: Name, wanted: MorePartitions) -> TopicShape:
+def begin_growth(viewer: Viewing, name: Name, wanted: MorePartitions, pin: Pinned = None) -> TopicShape:
     """Add partitions, which no group gets until the growth is finished."""
+    previews.of_partitions(viewer.admin, name).require(pin)
     growth.begin_growth(viewer.admin, name, wanted.count)
     return TopicShape(wanted.count, None)
 

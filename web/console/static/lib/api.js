@@ -60,6 +60,15 @@ export async function stream(path, body, onItem, signal) {
   }
 }
 
+/** POST a body, and save the response as a file when it is complete. A link could not show a refusal. */
+export async function download(path, body, name) {
+  const response = await request("POST", path, { body });
+  const broken = () => new ApiError({ kind: "unavailable", message: "the download broke off, and no file was saved" });
+  const href = URL.createObjectURL(await response.blob().catch(() => Promise.reject(broken())));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), TIMEOUT_MS);
+}
+
 /** Let each `useData` read again now. */
 export const reloadAll = () => changes.set(changes.get() + 1);
 

@@ -1,5 +1,6 @@
 // Each change goes one way: button -> form -> preview -> confirmation -> notification.
 import { reloadAll, session } from "../lib/api.js";
+import { useMay } from "../lib/permissions.js";
 import { classes, html, shared, useEffect, useId, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { Dependents, readDependents } from "./dependents.js";
 import { Field } from "./field.js";
@@ -44,6 +45,7 @@ export function Dialog({ title, wide, onClose, children }) {
  *
  *   label, title, confirm   texts of the button, the dialog and the button that confirms
  *   kind, small, wide       "primary" or "danger"; for a row of a table; for a large preview
+ *   needs                   the permissions without which it is absent, such as "topic:delete"
  *   children                what the person should know
  *   initial, form           values, and (bind, values, set) => fields, as in <${Field} label="Name" ...${bind("name")} />
  *   preview, shown          async (values) => result, and (result, values) => its picture. A change of a value discards it.
@@ -51,9 +53,10 @@ export function Dialog({ title, wide, onClose, children }) {
  *   typed                   a name that the person must type
  *   run, done               async (values, preview's result) => result, and a text or (result, values) => text
  */
-export function Action({ label, kind, small, disabled, harmless, ...dialog }) {
+export function Action({ label, kind, small, disabled, harmless, needs, ...dialog }) {
   const [isOpen, setOpen] = useState(false);
-  if (session.get().is_read_only && !harmless) return null;
+  const may = useMay();
+  if (!may(needs) || (session.get().is_read_only && !harmless)) return null;
   const title = dialog.title ?? label;
   return html`
     <button type="button" class=${classes(kind, small && "small")} disabled=${disabled} onClick=${() => setOpen(true)}>

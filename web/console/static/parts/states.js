@@ -3,7 +3,7 @@ import { classes, html } from "../lib/ui.js";
 import { Sentence } from "./text.js";
 
 const ADVICE = {
-  "not permitted": ["Not permitted", "An administrator can grant this. The page Access explains which ACL is missing."],
+  "not permitted": ["Not permitted", "An administrator can grant this, and can see on the page Access which ACL is missing."],
   "not found": ["Not found", "Check the name. It may have been deleted, or your user may not see it."],
   unsupported: ["Not available on this cluster"],
   unavailable: ["The cluster does not respond", "The page Cluster shows which nodes are up."],

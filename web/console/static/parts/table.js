@@ -63,7 +63,7 @@ function Row({ row, index, columns }) {
   return useMemo(() => html`<tr aria-rowindex=${index + 2}>${columns.map(cell)}</tr>`, [row, index, columns]);
 }
 
-const alignment = (column) => classes(column.number && "number", column.wrap && "wrap");
+const alignment = (column) => classes(column.number && "number", column.wrap && "wrap", !column.title && "actions");
 
 function heading(column, order, setOrder) {
   const { title, value, number } = column;

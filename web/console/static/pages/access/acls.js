@@ -59,7 +59,7 @@ function Revoke({ acls, ...button }) {
   `;
   return html`
     <${Action} wide kind="danger" title="Remove ACLs" confirm="Remove" ...${button} preview=${async () => acls} shown=${shown}
-      removal=${(_, chosen) => ({ acls: chosen.map((one) => one.rule) })}
+      needs="cluster:alter" removal=${(_, chosen) => ({ acls: chosen.map((one) => one.rule) })}
       run=${(_, chosen) => send("POST", "acls/delete", { acls: chosen.map((one) => one.rule) })}
       done=${(gone) => `${some(gone.length, "ACL")} removed`}>
       This takes effect at once, also for clients that are connected.

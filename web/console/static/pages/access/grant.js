@@ -1,11 +1,11 @@
-// New ACLs: for a producer, for a consumer, or for single operations.
+// New ACLs: for a producer, a consumer or a reader, or for single operations.
 import { send } from "../../lib/api.js";
 import { some } from "../../lib/format.js";
 import { html } from "../../lib/ui.js";
 import { Action, Field, Notice, Table, Text } from "../../parts/index.js";
 import { COLUMNS, keyOf } from "./rules.js";
 
-const ROLES = [["producer", "A producer"], ["consumer", "A consumer"], ["", "Chosen operations"]];
+const ROLES = [["producer", "A producer"], ["consumer", "A consumer"], ["reader", "A reader, who may only read"], ["", "Chosen operations"]];
 const ALL = "* means all.";
 
 export function Grant({ user, users, operations }) {
@@ -29,16 +29,16 @@ export function Grant({ user, users, operations }) {
   `;
   return html`
     <${Action} wide kind="primary" label="Add ACLs" form=${form} initial=${{ user, role: "producer", type: "topic", chosen: [] }}
-      preview=${(values) => send("POST", "acls/preview", bodyOf(values))} shown=${shown} removal=${removal}
+      needs="cluster:alter" preview=${(values) => send("POST", "acls/preview", bodyOf(values))} shown=${shown} removal=${removal}
       run=${(values) => send("POST", "acls", bodyOf(values))} done=${(plan) => `${some(plan.new.length, "ACL")} added`} />
   `;
 }
 
 const roleFields = (bind, { role }) => html`
   <${Field} label="Topic" required hint=${ALL} ...${bind("topic")} />
-  ${role === "consumer"
-    ? html`<${Field} label="Group" required hint=${ALL} ...${bind("group")} />`
-    : html`<${Field} label="Transactional id" hint="Only if it uses transactions." ...${bind("transactional")} />`}
+  ${role === "consumer" && html`<${Field} label="Group" required hint="Its own: it can reset the offsets." ...${bind("group")} />`}
+  ${role === "producer" &&
+  html`<${Field} label="Transactional id" hint="Only if it uses transactions." ...${bind("transactional")} />`}
 `;
 
 const resourceFields = (bind, { type }, set, operations) => html`
@@ -58,8 +58,8 @@ function operationFields({ type, chosen }, set, operations) {
 function bodyOf({ user, role, topic, group, transactional, type, name, chosen, host, ...flags }) {
   const common = { user, host: host || "*", ...flags };
   if (!role) return { ...common, resources: [{ type, name }], operations: chosen };
-  const other = role === "consumer" ? { type: "group", name: group } : { type: "transactional-id", name: transactional };
-  return { ...common, role, resources: [{ type: "topic", name: topic }, ...(other.name ? [other] : [])] };
+  const other = { consumer: { type: "group", name: group }, producer: { type: "transactional-id", name: transactional } }[role];
+  return { ...common, role, resources: [{ type: "topic", name: topic }, ...(other?.name ? [other] : [])] };
 }
 
 const removal = ({ deny }, plan) => deny && { new_acls: plan.new.map((one) => one.rule) };

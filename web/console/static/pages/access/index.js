@@ -1,4 +1,5 @@
 // Who can log in, what each user may do, and how much.
+import { useMay } from "../../lib/permissions.js";
 import { href } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
 import { Page, Tabs } from "../../parts/index.js";
@@ -9,13 +10,16 @@ import { Tenants } from "./tenants.js";
 import { Users } from "./users.js";
 
 const TABS = { users: "Users", acls: "ACLs", explain: "Explain", quotas: "Quotas", tenants: "Tenants" };
+const NEEDS = { users: "cluster:describe", acls: "cluster:describe", explain: "cluster:describe", quotas: "cluster:describe-configs" };
 const VIEWS = { users: Users, acls: Acls, explain: Explain, quotas: Quotas, tenants: Tenants };
 
 export function Access({ tab, ...params }) {
-  const current = Object.hasOwn(TABS, tab) ? tab : "users";
+  const may = useMay();
+  const tabs = Object.fromEntries(Object.entries(TABS).filter(([name]) => name === tab || may(NEEDS[name])));
+  const current = Object.hasOwn(TABS, tab) ? tab : Object.keys(tabs)[0];
   return html`
     <${Page} title="Access">
-      <${Tabs} tabs=${TABS} current=${current} link=${(tab) => href("access", { tab })} />
+      <${Tabs} tabs=${tabs} current=${current} link=${(tab) => href("access", { tab })} />
       <${VIEWS[current]} ...${params} />
     <//>
   `;

@@ -75,7 +75,8 @@ function Create() {
     return send("PUT", "quota", { entity, key, value, as_written });
   }
   return html`
-    <${Action} kind="primary" label="Set quota" form=${form} run=${run} done=${(quota) => `${titleOf(quota)} is ${quota.value}`}
+    <${Action} needs="cluster:alter-configs"
+      kind="primary" label="Set quota" form=${form} run=${run} done=${(quota) => `${titleOf(quota)} is ${quota.value}`}
       initial=${{ key: "producer_byte_rate", "user scope": "one", "ip scope": "one" }} />
   `;
 }
@@ -83,10 +84,12 @@ function Create() {
 function Changes({ quota }) {
   const { entity, key, value } = quota;
   return html`
-    <${Action} small label="Change" title=${`Change ${titleOf(quota)}`} initial=${{ value }}
+    <${Action} needs="cluster:alter-configs"
+      small label="Change" title=${`Change ${titleOf(quota)}`} initial=${{ value }}
       form=${(bind) => limitField(bind, key)}
       run=${({ value }) => send("PUT", "quota", { entity, key, value, as_written: true })} done="The quota is changed" />
-    <${Action} small kind="danger" label="Delete" title=${`Delete ${titleOf(quota)}`} done="The quota is deleted"
+    <${Action} needs="cluster:alter-configs"
+      small kind="danger" label="Delete" title=${`Delete ${titleOf(quota)}`} done="The quota is deleted"
       run=${() => send("POST", "quota/delete", { entity, key })}>
       A more general quota then applies. Without one, there is no limit.
     <//>

@@ -4,6 +4,7 @@ import { bytes, count } from "../../lib/format.js";
 import { html } from "../../lib/ui.js";
 import { Action, Badge, Card, Empty, Field, Loaded, Table, Text } from "../../parts/index.js";
 
+const MANAGER = "cluster:alter cluster:alter-configs";
 const LIMITS = {
   "partitions.max": "Partitions",
   "stored.bytes.max": "Stored bytes, such as 50GB",
@@ -42,8 +43,11 @@ const fields = (bind) => html`
   </div>
 `;
 const usersOf = ({ users = "" }) => users.split(";").map((user) => user.trim()).filter(Boolean);
-// Without untouched limits: nodes of an older version do not know all.
-const limitsOf = (values) => Object.fromEntries(Object.keys(LIMITS).filter((key) => key in values).map((key) => [key, values[key] || null]));
+// Only the limits that the person has changed: others may have changed the rest, and nodes of an older version do not know all.
+function limitsOf(values, old = {}) {
+  const changed = Object.keys(LIMITS).filter((key) => (values[key] ?? "") !== (old[key] ?? ""));
+  return Object.fromEntries(changed.map((key) => [key, values[key] || null]));
+}
 
 export function Tenants() {
   const tenants = useData("tenants", {}, { everyMs: 5_000 });
@@ -57,7 +61,7 @@ export function Tenants() {
   return html`
     <${Card} title="Tenants" hint="Their users manage the topics, groups and subjects with their prefix, and see no others."
       actions=${tenants.data && html`<${Action} wide kind="primary" label="Create tenant" form=${form} removal=${removal}
-        run=${run} done="The tenant is created" />`}>
+        needs=${MANAGER} run=${run} done="The tenant is created" />`}>
       <${Loaded} from=${tenants}>
         ${(rows) => html`<${Table} label="Tenants" columns=${COLUMNS} rows=${rows} rowKey=${(one) => one.name} sort="Tenant"
           empty=${html`<${Empty} title="No tenants">Create one for each team that shares this cluster.<//>`} />`}
@@ -66,18 +70,21 @@ export function Tenants() {
   `;
 }
 
-function Changes({ name, users, limits }) {
-  const change = (values, wanted = usersOf(values)) => ({
-    name,
-    added_users: wanted.filter((user) => !users.includes(user)), removed_users: users.filter((user) => !wanted.includes(user)),
-  });
-  const run = (values) => send("PUT", "tenant", { ...change(values), limits: limitsOf(values), as_written: values.as_written });
+/** A dialog keeps its `initial` values, so it refers to the tenant as it was when the dialog was opened. */
+function Changes({ name, users, limits, pin }) {
+  function change(values) {
+    const [wanted, old] = [usersOf(values), values.old.users];
+    return { name, added_users: wanted.filter((one) => !old.includes(one)), removed_users: old.filter((one) => !wanted.includes(one)) };
+  }
+  const run = (values) =>
+    send("PUT", "tenant", { ...change(values), limits: limitsOf(values, values.old.limits), as_written: values.as_written });
   return html`
-    <${Action} small wide label="Change" title=${`Change ${name}`} form=${fields} initial=${{ ...limits, users: users.join("; ") }}
+    <${Action} small wide label="Change" needs="cluster:alter-configs" title=${`Change ${name}`} form=${fields}
+      initial=${{ ...limits, users: users.join("; "), old: { users, limits } }}
       removal=${(values) => ({ tenant: change(values) })} run=${run} done=${`${name} is changed`} />
-    <${Action} small kind="danger" label="Delete" title=${`Delete the tenant ${name}`} typed=${name}
-      removal=${() => ({ tenant: { name, is_deleted: true } })}
-      run=${() => send("DELETE", "tenant", undefined, { name })} done=${`${name} is deleted`}>
+    <${Action} small kind="danger" label="Delete" title=${`Delete the tenant ${name}`} typed=${name} initial=${{ pin }}
+      needs=${MANAGER} removal=${() => ({ tenant: { name, is_deleted: true } })}
+      run=${({ pin }) => send("DELETE", "tenant", undefined, { name, pin })} done=${`${name} is deleted`}>
       <p>Its topics stay, without limits. Its users can still log in, and do what the ACLs allow.</p>
     <//>
   `;

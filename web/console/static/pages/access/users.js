@@ -45,20 +45,20 @@ function Create() {
   `;
   const run = async ({ name, mechanism, ...values }) =>
     send("POST", "users", { name, password: passwordOf(values), mechanisms: mechanism ? [mechanism] : [] });
-  return html`<${Action} kind="primary" label="Create user" form=${form} run=${run} done="The user is created" />`;
+  return html`<${Action} kind="primary" needs="cluster:alter" label="Create user" form=${form} run=${run} done="The user is created" />`;
 }
 
 function Changes({ name }) {
   const own = name === session.get().user && html`<${Notice} tone="warn">This is your own user: your session will end.<//>`;
   return html`
     <${Action} small label="Change password" title=${`Change the password of ${name}`} form=${passwordFields}
-      removal=${() => ({ logins: [name] })}
+      needs="cluster:alter" removal=${() => ({ logins: [name] })}
       run=${async (values) => send("PUT", "user/password", { name, password: passwordOf(values) })}
       done="The password is changed">
       <p>Clients cannot log in with the old password any more.</p>${own}
     <//>
     <${Action} small kind="danger" label="Delete" title=${`Delete the user ${name}`} typed=${name}
-      removal=${() => ({ users: [name] })}
+      needs="cluster:alter" removal=${() => ({ users: [name] })}
       run=${() => send("DELETE", "user", undefined, { name })} done=${`${name} is deleted`}>
       <p>Its clients cannot log in any more. Its ACLs and quotas stay, and apply to a later user of this name.</p>${own}
     <//>

@@ -1,5 +1,6 @@
 import { useData } from "../../lib/api.js";
 import { count, rate, some } from "../../lib/format.js";
+import { useMay } from "../../lib/permissions.js";
 import { href } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
 import { Badge, Card, Chart, Loaded, Notice, Page, Sentence, Stat, Table, Tabs } from "../../parts/index.js";
@@ -20,6 +21,7 @@ const SUBJECTS = [
 
 export function Cluster({ tab, ...params }) {
   const state = overview.use();
+  const isOperator = useMay()("cluster:describe");
   const current = Object.hasOwn(TABS, tab) ? tab : "overview";
   return html`
     <${Page} title="Cluster" badges=${state.data?.cluster_id && html`<${Badge}>${state.data.cluster_id}<//>`}>
@@ -27,7 +29,7 @@ export function Cluster({ tab, ...params }) {
         ${(cluster) => html`
           <${Verdict} state=${state} />
           ${cluster.warnings.map((warning) => html`<${Notice} tone="warn"><${Linked} text=${warning} /><//>`)}
-          <${Tabs} tabs=${TABS} current=${current} />
+          ${isOperator && html`<${Tabs} tabs=${TABS} current=${current} />`}
           <${VIEWS[current]} ...${params} cluster=${cluster} />
         `}
       <//>
@@ -61,6 +63,7 @@ function Verdict({ state }) {
 }
 
 function Overview({ cluster, topic, internal }) {
+  const may = useMay();
   const traffic = useData("cluster/traffic");
   const up = cluster.nodes.filter((node) => node.state === "up").length;
   const latest = traffic.data?.map(({ points }) => points.at(-1)?.value).filter((value) => value != null) ?? [];
@@ -83,9 +86,10 @@ function Overview({ cluster, topic, internal }) {
         <${Card} title="Traffic" hint="Records per second, by the node that leads their partition">
           <${Loaded} from=${traffic}>${(nodes) => html`<${Chart} label="Traffic" series=${series(nodes)} format=${rate} />`}<//>
         <//>
-        <${Quorum} cluster=${cluster} />
+        ${may("cluster:describe") && html`<${Quorum} cluster=${cluster} />`}
       </div>
-      ${cluster.is_quorumlog && html`<${Timeline} title="Latest decisions" max=${6} />`}
+      ${cluster.is_quorumlog && may("cluster:describe cluster:describe-configs") &&
+      html`<${Timeline} title="Latest decisions" max=${6} />`}
     </div>
   `;
 }

@@ -16,7 +16,7 @@ export const Throttle = (props) => html`
 `;
 
 export const CancelMove = ({ topic, partition, label = "Cancel" }) => html`
-  <${Action} small label=${label} title=${`Cancel the move of ${topic}-${partition}`} confirm="Cancel the move"
+  <${Action} small needs="cluster:alter" label=${label} title=${`Cancel the move of ${topic}-${partition}`} confirm="Cancel the move"
     run=${() => send("DELETE", "moves", undefined, { topic, partition })} done="The move is cancelled">
     The partition stays on its nodes, and what was copied is deleted.
   <//>
@@ -55,10 +55,10 @@ export function Move({ cluster, topic = "", partitions = "" }) {
     <${Throttle} ...${bind("throttle")} />
   `;
   return html`
-    <${Action} wide label="Move partitions" confirm="Move" initial=${{ topic, partitions, to: "" }} form=${form}
+    <${Action} wide needs="cluster:alter" label="Move partitions" confirm="Move" initial=${{ topic, partitions, to: "" }} form=${form}
       preview=${(values) => send("POST", "moves/preview", request(values))}
       shown=${(moves) => html`<${MovesPreview} moves=${moves} />`}
-      run=${(values) => send("POST", "moves", request(values))} done="The moves have begun" />
+      run=${(values, [move]) => send("POST", "moves", request(values), { pin: move?.pin })} done="The moves have begun" />
   `;
 }
 

@@ -1,11 +1,12 @@
 // Taking nodes out of service, and the balance of their load.
-import { get, send, useData } from "../../lib/api.js";
+import { send, useData } from "../../lib/api.js";
 import { bytes, count, some } from "../../lib/format.js";
 import { html, useRef } from "../../lib/ui.js";
 import { Action, Bars, Card, Loaded, Notice, Progress, Sentence, Table, Text } from "../../parts/index.js";
 import { NodeBadges, NodeLink } from "./map.js";
 import { Moves, MovesPreview, Throttle } from "./moves.js";
 
+const OPERATOR = "cluster:alter cluster:alter-configs";
 const LOADS = [
   ["Replicas", "replicas", count],
   ["Preferred leaders", "leaders", count],
@@ -55,6 +56,7 @@ export function Service({ node: { id, service } }) {
     preview: (values) => send("POST", "node/preview", { node: id, service, ...values }),
     run: (values) => send("PUT", "node", { node: id, service, ...values }),
     done: `Node ${id} is ${service}`,
+    needs: OPERATOR,
   });
   const shown = (sentence) => (found) => html`
     <p>${sentence(found)}</p>
@@ -88,12 +90,13 @@ function Balance() {
       moves=${found.moves.map((one) => ({ ...one, origin: one.replicas, to: one.target }))} />
   `;
   const actions = plan.data?.is_running
-    ? html`<${Action} key="stop" kind="danger" label="Stop the balance"
+    ? html`<${Action} key="stop" kind="danger" label="Stop the balance" needs=${OPERATOR}
         run=${() => send("DELETE", "balance")} done="The balance is off">
         Its moves in progress are cancelled. What has moved stays.
       <//>`
-    : html`<${Action} key="start" wide kind="primary" label="Balance" disabled=${!plan.data?.moves.length}
-        form=${(bind) => html`<${Throttle} ...${bind("throttle")} />`} preview=${() => get("balance")} shown=${shown}
+    : html`<${Action} key="start" wide kind="primary" label="Balance" needs=${OPERATOR} disabled=${!plan.data?.moves.length}
+        form=${(bind) => html`<${Throttle} ...${bind("throttle")} />`} shown=${shown}
+        preview=${(values) => send("POST", "balance/preview", values)}
         run=${(values) => send("POST", "balance", values)} done="The balance has begun" />`;
   return html`
     <${Card} title="Balance" hint="The load of each node: now, and after a balance" actions=${actions}>

@@ -70,7 +70,8 @@ function Elect({ topic, partition, isUnclean = false }) {
     `;
   }
   return html`
-    <${Action} small kind=${isUnclean && "danger"} label=${isUnclean ? "Elect an incomplete replica" : "Elect the preferred leader"}
+    <${Action} small needs="cluster:alter"
+      kind=${isUnclean && "danger"} label=${isUnclean ? "Elect an incomplete replica" : "Elect the preferred leader"}
       title=${`Elect a leader of ${name}`} confirm="Elect" typed=${isUnclean ? name : undefined}
       preview=${() => get("partition", { topic, partition })} shown=${shown} done=${`${name} has a new leader`}
       run=${() => send("POST", "partition/election", { topic, partition, is_unclean: isUnclean })} />

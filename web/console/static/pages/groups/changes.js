@@ -1,5 +1,5 @@
 // Reset the offsets of a group, change a setting, delete a group.
-import { ApiError, get, send } from "../../lib/api.js";
+import { get, send } from "../../lib/api.js";
 import { count, some } from "../../lib/format.js";
 import { go } from "../../lib/route.js";
 import { html } from "../../lib/ui.js";
@@ -37,7 +37,7 @@ export function ResetGroup({ group, only, label = only ? "Reset" : "Reset offset
   const offset = ({ topic, partition, committed, new: next }) => ({ topic, partition, committed, new: next });
   const run = (_, { offsets }) => send("POST", "group/reset", { offsets: offsets.map(offset) }, { name });
   return html`
-    <${Action} wide small=${!!only} label=${label} title=${`Reset the offsets of ${name}`}
+    <${Action} wide small=${!!only} needs="group:read" label=${label} title=${`Reset the offsets of ${name}`}
       confirm="Commit these offsets" initial=${initial} form=${form} preview=${preview} run=${run}
       shown=${(result) => html`<${ResetPreview} ...${result} />`} done=${`Reset the offsets of ${name}`} />
   `;
@@ -86,7 +86,7 @@ const ResetPreview = ({ offsets, repeated, skipped }) => html`
 `;
 
 export function ChangeGroup({ name, setting, value }) {
-  const request = (method, path) => (values) => send(method, path, { setting, ...values }, { name });
+  const request = (method, path) => (values, found) => send(method, path, { setting, ...values }, { name, pin: found?.pin });
   const shown = (change) => html`
     <div class="before-after">
       <div><h3>Now</h3><code><${Text}>${change.old}<//></code></div>
@@ -95,27 +95,21 @@ export function ChangeGroup({ name, setting, value }) {
   `;
   return html`
     <${Action} small label="Change the setting" title=${`Change ${setting}`} confirm="Change" initial=${{ value }}
-      form=${(bind) => html`<${Field} label="Value" required ...${bind("value")} />`} shown=${shown}
+      needs="group:alter-configs" form=${(bind) => html`<${Field} label="Value" required ...${bind("value")} />`} shown=${shown}
       preview=${request("POST", "group/setting/preview")} run=${request("PUT", "group/setting")} done=${`Changed ${setting}`} />
   `;
 }
 
 export function DeleteGroup({ name }) {
-  async function preview() {
-    const group = await get("group", { name });
-    const message = `the group has ${some(group.members.length, "member")}; stop its consumers first`;
-    if (group.members.length) throw new ApiError({ kind: "refused", message });
-    return group.partitions.filter((one) => one.committed !== null);
-  }
-  const topics = (committed) => some(new Set(committed.map((one) => one.topic)).size, "topic");
-  const shown = (committed) => html`
-    <${Notice} tone="bad" title=${`${some(committed.length, "committed offset")} in ${topics(committed)}`}>
+  const preview = () => get("group/removal", { name });
+  const shown = ({ partitions, topics }) => html`
+    <${Notice} tone="bad" title=${`${some(partitions, "committed offset")} in ${some(topics, "topic")}`}>
       They are deleted with the group. The records stay. A consumer that joins again starts where its auto.offset.reset says.
     <//>
   `;
-  const run = () => send("DELETE", "group", undefined, { name }).then(() => go("groups"));
+  const run = (_, { pin }) => send("DELETE", "group", undefined, { name, pin }).then(() => go("groups"));
   return html`
     <${Action} label="Delete" title=${`Delete group ${name}`} confirm="Delete group" kind="danger" preview=${preview}
-      removal=${() => ({ groups: [name] })} shown=${shown} run=${run} done=${`Deleted ${name}`} />
+      needs="group:delete" removal=${() => ({ groups: [name] })} shown=${shown} run=${run} done=${`Deleted ${name}`} />
   `;
 }

@@ -33,7 +33,7 @@ const KINDS = {
   idle_members: ["Idle members"],
   slowest: ["Where the lag is", hot],
   no_members: ["No members"],
-  dead_letters: ["Dead-letter records wait", () => link("Show the topics", "topics")],
+  dead_letters: ["Dead-letter records wait", ({ topic }) => topic && link("Show the dead-letter topic", "topic", { name: topic })],
   blocking_key: ["A key blocks", record],
   limit: ["A limit is reached", change("")],
   hung_workers: ["Workers hang"],

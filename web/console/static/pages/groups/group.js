@@ -1,5 +1,6 @@
 import { useData } from "../../lib/api.js";
 import { age, count, partitionName, rate, some } from "../../lib/format.js";
+import { useMay } from "../../lib/permissions.js";
 import { href } from "../../lib/route.js";
 import { html, useMemo } from "../../lib/ui.js";
 import { Bar, Card, Chart, Empty, Loaded, Page, Stat, Table, Tabs, Text } from "../../parts/index.js";
@@ -37,15 +38,21 @@ export function Group({ name = "", tab }) {
 }
 
 function Figures({ group, explanation }) {
+  const hides = !useMay()("cluster:alter");
   const waiting = group.lag > 0 ? (group.lags_s.at(-1)?.value ?? explanation?.waiting_s) : 0;
   const unknown = group.partitions.filter((one) => one.lag === null).length;
   const committed = explanation?.last_commit_s;
   const topics = new Set(group.partitions.map((one) => one.topic));
+  const lagHint =
+    !topics.size ? "no topic that you may see"
+    : unknown ? `unknown in ${some(unknown, "partition")}`
+    : hides ? "in the topics that you may see"
+    : outlook(group);
   return html`
     <div class="stats">
-      <${Stat} label="Lag in records" value=${atLeast(unknown, count(group.lag))}
-        hint=${unknown ? `unknown in ${some(unknown, "partition")}` : outlook(group)} />
-      <${Stat} label="Lag in time" value=${atLeast(unknown && waiting != null, age(waiting))} hint="oldest unread record" />
+      <${Stat} label="Lag in records" value=${topics.size ? atLeast(unknown, count(group.lag)) : "–"} hint=${lagHint} />
+      <${Stat} label="Lag in time" value=${topics.size ? atLeast(unknown && waiting != null, age(waiting)) : "–"}
+        hint="oldest unread record" />
       <${Stat} label="Members" value=${count(group.members.length)}
         hint=${[group.type, group.assignor].filter(Boolean).join(", ")} />
       <${Stat} label="Partitions" value=${count(group.partitions.length)} hint=${`of ${some(topics.size, "topic")}`} />
@@ -103,7 +110,7 @@ function Positions({ group, members }) {
     },
     { number: true, cell: (one) => html`<${ResetGroup} group=${group} only=${one} />` },
   ];
-  const empty = html`<${Empty} title="No partitions">The group has no assignment and no committed offsets.<//>`;
+  const empty = html`<${Empty} title="No partitions">The group has no assignment and no offset in a topic that you may see.<//>`;
   return html`
     <${Card}>
       <${Table} label="partitions" columns=${columns} rows=${group.partitions} rowKey=${partitionName}

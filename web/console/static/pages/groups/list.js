@@ -1,5 +1,6 @@
 import { useData } from "../../lib/api.js";
 import { age, count } from "../../lib/format.js";
+import { useMay } from "../../lib/permissions.js";
 import { html, useMemo } from "../../lib/ui.js";
 import { Card, Empty, Loaded, Page, Stat, Table } from "../../parts/index.js";
 import { GroupState, Link, Links, Missing, Trend, atLeast, total } from "../topics/shared.js";
@@ -11,7 +12,7 @@ const COLUMNS = [
     title: "Lag",
     number: true,
     value: (one) => one.lag,
-    cell: (one) => html`<${Trend} values=${one.trend}>${atLeast(one.is_lag_partial, count(one.lag))}<//>`,
+    cell: (one) => (one.topics.length ? html`<${Trend} values=${one.trend}>${atLeast(one.is_lag_partial, count(one.lag))}<//>` : "–"),
   },
   { title: "Oldest unread", number: true, value: (one) => one.waiting_s, cell: (one) => age(one.waiting_s) },
   { title: "Members", number: true, value: (one) => one.members, cell: (one) => count(one.members) },
@@ -21,6 +22,7 @@ const COLUMNS = [
 
 export function Groups() {
   const groups = useData("groups");
+  const hides = !useMay()("cluster:alter");
   const waiting = useData(groups.data?.some((one) => one.lag > 0) ? "groups/waiting" : null, {}, { everyMs: 16_000 });
   const rows = useMemo(() => {
     const seconds = new Map(waiting.data?.map((one) => [one.name, one.waiting_s]));
@@ -35,6 +37,7 @@ export function Groups() {
           <${Card}>
             <${Table} label="groups" columns=${COLUMNS} rows=${rows} rowKey=${(one) => one.name} sort="Group" empty=${empty}
               filter=${(one) => `${one.name} ${one.topics.join(" ")}`} />
+            ${hides && html`<p class="muted footnote">Lags count only the topics that you may see.</p>`}
             <${Missing} what="Ages of records" reason=${!waiting.data && waiting.error?.message} />
           <//>
         `}

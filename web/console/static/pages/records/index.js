@@ -29,8 +29,9 @@ function OfTopic(params) {
   const actions = html`
     <a class="button" href=${href("topic", { name: topic })}>Partitions and settings</a>
     ${logs.data && html`<${Export} ...${shared} /><${Replay} ...${shared} />`}
-    ${logs.data && !logs.data.is_internal &&
-    html`<${Produce} ...${shared} /><${EmptyTopic} name=${topic} onEmptied=${() => setEmptyings((old) => old + 1)} />`}
+    ${logs.data && !logs.data.is_internal && html`<${Produce} ...${shared} />`}
+    ${logs.data && !logs.data.is_of_cluster &&
+    html`<${EmptyTopic} name=${topic} onEmptied=${() => setEmptyings((old) => old + 1)} />`}
   `;
   const link = (tab) => href("records", { topic, partition, text, part, regex, path, tab, ...viewOf(params) });
   return html`

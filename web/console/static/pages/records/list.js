@@ -34,8 +34,8 @@ export function Brief({ content, missing, wanted }) {
   const { form, schema_id, is_cut, size, text, problem } = content;
   const isJson = form === "json" || (is_cut && /^\s*[{[]/.test(text));
   return html`
-    ${form === "hex" && html`<${Badge}>binary<//> `}
-    ${problem && form !== "hex" && html`<span title=${problem}><${Badge} tone="warn">not decoded<//></span> `}
+    ${form === "hex" && !problem && html`<${Badge}>binary<//> `}
+    ${problem && html`<span title=${problem}><${Badge} tone="warn">not decoded<//></span> `}
     ${schema_id !== null && html`<${Badge} tone="info">schema ${schema_id}<//> `}
     ${is_cut && html`<${Badge}>${bytes(size)}<//> `}
     <span class="mono">${highlighted(isJson ? readable(text) : text, wanted)}${is_cut && "…"}</span>

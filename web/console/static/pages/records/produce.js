@@ -8,9 +8,10 @@ import { PartitionField } from "./selection.js";
 const FORMS = [["text", "Text"], ["hex", "Hexadecimal"], ["base64", "Base64"]];
 const INITIAL = { key: "", key_form: "text", value: "", value_form: "text", headers: "", has_schema: false };
 
+/** NAME=VALUE, or NAME: VALUE as in HTTP. A name before an equals sign can have a colon without a blank. */
 function headerOf(line) {
-  const at = line.indexOf("=");
-  return at < 0 ? { name: line, value: null } : { name: line.slice(0, at), value: line.slice(at + 1) };
+  const [, name = line, value = null] = line.match(/^(.*?)(?:=|: +)(.*)$/) ?? line.match(/^(.*?):(.*)$/) ?? [];
+  return { name, value };
 }
 
 export function Produce({ params: { topic, partition, tab }, logs }) {
@@ -42,9 +43,9 @@ export function Produce({ params: { topic, partition, tab }, logs }) {
       </div>
       <${Field} label="Encode with the topic's schema" type="checkbox" ...${bind("has_schema")}
         hint="The value is JSON. The latest versions of the subjects TOPIC-value and TOPIC-key apply." />
-      <${Field} label="Headers" type="textarea" rows="2" placeholder="NAME=VALUE, one on each line" ...${bind("headers")} />
+      <${Field} label="Headers" type="textarea" rows="2" placeholder="NAME=VALUE or NAME: VALUE, one on each line" ...${bind("headers")} />
     `;
   };
   return html`<${Action} label="Produce" title=${`Send a record to ${topic}`} confirm="Send" kind="primary"
-    initial=${{ ...INITIAL, partition }} ...${{ form, run, done }} />`;
+    needs="topic:write" initial=${{ ...INITIAL, partition }} ...${{ form, run, done }} />`;
 }

@@ -29,9 +29,11 @@ export function Tail({ params, logs }) {
       <//>
       ${error && html`<${Problem} error=${error} />`}
       ${data &&
-      html`<${Notes} notes=${data.notes} />
+      html`<${Notes} notes=${isRunning && data.problem ? [data.problem, ...data.notes] : data.notes} />
         <div class="row">
-          ${isRunning ? html`<${Badge} tone="good dot">live<//>` : html`<${Badge}>stopped<//>`}
+          ${!isRunning ? html`<${Badge}>stopped<//>`
+          : data.problem ? html`<${Badge} tone="warn dot">interrupted<//>`
+          : html`<${Badge} tone="good dot">live<//>`}
           <span class="muted">
             ${some(data.read, "record")} read. The page keeps the last ${KEPT_MAX}.
             ${data.skipped !== "0" && ` ${count(data.skipped)} came too fast and were left out.`}

@@ -1,5 +1,5 @@
 // Export and replay: both take a range of the records, with the filter of the search or the tail.
-import { send, url, useData } from "../../lib/api.js";
+import { download, send, useData } from "../../lib/api.js";
 import { count, some } from "../../lib/format.js";
 import { html } from "../../lib/ui.js";
 import { Action, Field, Notice, Table, Text } from "../../parts/index.js";
@@ -11,15 +11,20 @@ import { POSITIONS, PartitionField, directionOf, filterOf, hasFilter, position, 
 const FORMATS = [["jsonl", "JSON lines"], ["csv", "CSV"]];
 const HINTS = {
   jsonl: "The stored bytes, as quorumlog produce --input json reads them.",
-  csv: "Decoded, for a spreadsheet. An apostrophe stands before what it would take for a formula or a number.",
+  csv: "Decoded, for a spreadsheet. An apostrophe stands before a cell that it would take for a formula or a number.",
 };
 
 const isFiltered = (params) => ["search", "tail"].includes(params.tab) && hasFilter(params);
 
+/** The range that the page shows. Backwards, it ends at the position, and includes the record at an offset. */
 function initialOf(params) {
-  const start = directionOf(params).is_backward ? "" : (params.from ?? params.offset ?? "");
-  return { partition: params.partition, start, end: "", isFiltered: isFiltered(params) };
+  const from = (params.from ?? params.offset ?? "").trim();
+  const end = /^\d+$/.test(from) ? String(BigInt(from) + 1n) : from;
+  const range = directionOf(params).is_backward ? { start: "", end } : { start: from, end: "" };
+  return { partition: params.partition, ...range, isFiltered: isFiltered(params) };
 }
+
+const pinned = ({ since, until, pin }) => ({ since, until, pin });
 
 function rangeOf(params, { partition, start, end, isFiltered }) {
   const filter = isFiltered && filterOf(params);
@@ -56,14 +61,12 @@ export function Export(props) {
     ${rangeFields(props, bind)}
     <${Field} label="Format" type="select" options=${FORMATS} hint=${HINTS[format]} ...${bind("format")} />
   `;
-  async function run(values) {
-    const href = url("records/export", { ...rangeOf(props.params, values), format: values.format });
-    Object.assign(document.createElement("a"), { href, download: "" }).click();
-  }
+  const run = ({ format, ...values }, found) =>
+    download("records/export", { ...rangeOf(props.params, values), ...pinned(found), format }, `${props.params.topic}.${format}`);
   return html`<${Action} harmless wide label="Export" title=${`Export records of ${props.params.topic}`} confirm="Download"
     initial=${{ ...initialOf(props.params), format: "jsonl" }} form=${form} shown=${counted} run=${run}
     preview=${(values) => send("POST", "records/count", rangeOf(props.params, values))}
-    done="The download has begun. If it breaks, the browser marks it as failed." />`;
+    needs="topic:read" done="The export is complete" />`;
 }
 
 function Target(field) {
@@ -80,11 +83,11 @@ export function Replay(props) {
     <${Field} label="Keep the times of the records" type="checkbox" ...${bind("keeps_times")}
       hint="The target's retention may delete records with old times at once." />
   `;
-  const run = ({ target, keeps_times, ...values }, { since, until }) =>
+  const run = ({ target, keeps_times, ...values }, found) =>
     startJob(name, {
       title: `Replay into ${target}`,
       path: "records/replay",
-      body: { ...rangeOf(params, values), target, keeps_times, since, until },
+      body: { ...rangeOf(params, values), ...pinned(found), target, keeps_times },
       read: ({ stored, done, total }) => ({ share: Number(done) / Number(total), text: `${some(stored, "record")} stored` }),
       ifStopped: "At least this number of records stays in the target. Another replay would send them again.",
     });
@@ -92,7 +95,7 @@ export function Replay(props) {
     <${Action} wide label="Replay" title=${`Replay records of ${params.topic}`} disabled=${useJob(name)?.isRunning}
       initial=${{ ...initialOf(params), target: "", keeps_times: false }} form=${form} shown=${counted} run=${run}
       preview=${(values) => send("POST", "records/count", { ...rangeOf(params, values), target: values.target })}
-      done="The replay has begun">
+      needs="topic:read" done="The replay has begun">
       Keys, values and headers are sent byte for byte. Each group that reads the target receives them.
     <//>
   `;

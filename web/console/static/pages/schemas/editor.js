@@ -1,7 +1,7 @@
 // A pasted schema: whether it may be the next version of a subject, why not, and its registration.
-import { send } from "../../lib/api.js";
+import { send, session } from "../../lib/api.js";
 import { go } from "../../lib/route.js";
-import { html, useEffect, useRef, useState } from "../../lib/ui.js";
+import { html, useEffect, useLayoutEffect, useRef, useState } from "../../lib/ui.js";
 import { Action, Card, Empty, Field, Notice, Problem, Text } from "../../parts/index.js";
 import { Level } from "./level.js";
 import { Source, TYPES, numbered } from "./source.js";
@@ -14,6 +14,7 @@ const VERDICTS = {
   invalid: ["bad", "Not valid"],
 };
 const CONTEXT = 2; // lines around a problem
+const drafts = new Map(); // by user and version: an editor vanishes when the person looks at another tab
 
 /** A pasted request or response of a registry has the schema as a string. As a JSON Schema, it would permit everything. */
 function unwrapped(text) {
@@ -30,7 +31,9 @@ function unwrapped(text) {
 /** It begins with the version `from`, or empty, with the names of `subjects` as suggestions. */
 export function Editor({ from, subjects }) {
   const { subject = "", type = "AVRO", text = "", references = [] } = from ?? {};
-  const [draft, setDraft] = useState({ subject, type, text, references });
+  const key = JSON.stringify([session.get().user, subject, from?.version]);
+  const [draft, setDraft] = useState(drafts.get(key) ?? { subject, type, text, references });
+  useLayoutEffect(() => void drafts.set(key, draft), [draft]);
   const [{ checked, result, error, isBusy }, setCheck] = useState({});
   const bind = (name) => ({ value: draft[name], onValue: (value) => setDraft((old) => ({ ...old, [name]: value })) });
   const isCurrent = checked === draft;
@@ -61,7 +64,7 @@ export function Editor({ from, subjects }) {
         <div class="stack" aria-live="polite" ref=${answer}>
           ${!isCurrent ? html`<${Empty} title="Not checked yet">Paste or edit a schema. A check changes nothing.<//>`
           : error ? html`<${Problem} error=${error} />`
-          : html`<${Verdict} draft=${draft} ...${result} />`}
+          : html`<${Verdict} draft=${draft} onRegistered=${() => drafts.delete(key)} ...${result} />`}
         </div>
       <//>
     </div>
@@ -82,7 +85,7 @@ function References({ value, onValue }) {
   return html`${value.map(row)}<div><button type="button" class="small" onClick=${add}>Add a reference</button></div>`;
 }
 
-function Verdict({ draft, status, level, problems }) {
+function Verdict({ draft, status, level, problems, onRegistered }) {
   const [tone, title] = VERDICTS[status];
   const lines = numbered(draft.text);
   const around = (line) =>
@@ -95,6 +98,7 @@ function Verdict({ draft, status, level, problems }) {
   async function register() {
     const made = await send("POST", "schemas", draft);
     go("schema", { subject: made.subject, version: made.version });
+    onRegistered();
     return made;
   }
   return html`

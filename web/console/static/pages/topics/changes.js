@@ -63,8 +63,8 @@ export function CreateTopic() {
 }
 
 export function AddPartitions({ name, partitions }) {
-  const request = (path) => (values) =>
-    send("POST", `topic/${values.ordered ? "growth" : "partitions"}${path}`, { count: Number(values.count) }, { name });
+  const request = (path) => ({ ordered, count }, found) =>
+    send("POST", `topic/${ordered ? "growth" : "partitions"}${path}`, { count: Number(count) }, { name, pin: found?.pin });
   const form = (bind) => html`
     <${Field} label="Partitions afterwards" type="number" required min=${partitions + 1} hint=${`Now: ${count(partitions)}`}
       ...${bind("count")} />
@@ -78,7 +78,7 @@ export function AddPartitions({ name, partitions }) {
     <${Warnings} warnings=${result.warnings} />
   `;
   return html`
-    <${Action} label="Add partitions" initial=${{ count: partitions + 1 }} form=${form} shown=${shown}
+    <${Action} needs="topic:alter" label="Add partitions" initial=${{ count: partitions + 1 }} form=${form} shown=${shown}
       preview=${request("/preview")} run=${request("")}
       done=${(result) => `${name} has ${some(result.partitions, "partition")}`} />
   `;
@@ -92,7 +92,7 @@ export function Growth({ name }) {
   return html`
     ${data?.is_open &&
     html`<${Notice} tone="warn" title="No group gets the new partitions until the growth is finished">
-      <${Action} label="Finish growth" run=${() => send("POST", "topic/growth/finish", {}, { name })} done="Finished">
+      <${Action} needs="topic:alter-configs" label="Finish growth" run=${() => send("POST", "topic/growth/finish", {}, { name })} done="Finished">
         All producers must know the new partitions by now. Most need five minutes, or a restart.
       <//>
     <//>`}
@@ -122,7 +122,7 @@ function Readers({ readers }) {
 
 export function EmptyTopic({ name, onEmptied }) {
   const shown = ({ records, ends, warnings, readers }) => html`
-    <${Notice} tone="bad" title=${`${some(records, "record")} in ${some(Object.keys(ends).length, "partition")}`}>
+    <${Notice} tone="bad" title=${`Up to ${some(records, "record")} in ${some(Object.keys(ends).length, "partition")}`}>
       These records of <${Text}>${name}<//> are deleted. They cannot be restored without a backup. The topic and its settings stay.
     <//>
     <${Warnings} warnings=${warnings} />
@@ -131,7 +131,7 @@ export function EmptyTopic({ name, onEmptied }) {
   const run = (_, { id, ends }) => send("POST", "topic/emptying", { id, ends }, { name }).finally(onEmptied);
   return html`
     <${Action} label="Empty" title=${`Empty topic ${name}`} confirm="Delete records" kind="danger" shown=${shown} typed=${name}
-      preview=${() => withReaders("topic/emptying", name)} removal=${() => ({ topics: [name] })} run=${run}
+      needs="topic:delete" preview=${() => withReaders("topic/emptying", name)} removal=${() => ({ topics: [name] })} run=${run}
       done=${`Emptied ${name}`} />
   `;
 }
@@ -139,8 +139,8 @@ export function EmptyTopic({ name, onEmptied }) {
 export function DeleteTopic({ name }) {
   const preview = () => withReaders("topic/removal", name);
   const shown = ({ records, partitions, leaderless, readers }) => html`
-    <${Notice} tone="bad"
-      title=${`${leaderless ? "At least " : ""}${some(records, "record")} in ${some(partitions, "partition")}`}>
+    <${Notice} tone="bad" title=${`Up to ${some(records, "record")} in ${some(partitions - leaderless, "partition")}`}>
+      ${leaderless > 0 && `${some(leaderless, "partition")} without a leader could not be counted. `}
       All records of <${Text}>${name}<//> are deleted. They cannot be restored without a backup.
     <//>
     <${Readers} readers=${readers} />
@@ -148,6 +148,6 @@ export function DeleteTopic({ name }) {
   const run = (_, { id }) => send("DELETE", "topic", undefined, { name, topic_id: id }).then(() => go("topics"));
   return html`
     <${Action} label="Delete" title=${`Delete topic ${name}`} confirm="Delete topic" kind="danger" preview=${preview}
-      removal=${() => ({ topics: [name] })} shown=${shown} typed=${name} run=${run} done=${`Deleted ${name}`} />
+      needs="topic:delete" removal=${() => ({ topics: [name] })} shown=${shown} typed=${name} run=${run} done=${`Deleted ${name}`} />
   `;
 }

@@ -77,8 +77,8 @@ export function Settings({ name, settings, own }) {
 
 function ChangeSetting({ topic, setting }) {
   const { name, source, inherited } = setting;
-  const request = (method, path) => (values) =>
-    send(method, path, { settings: { [name]: values.inherits ? null : values.value } }, { name: topic });
+  const request = (method, path) => (values, found) =>
+    send(method, path, { settings: { [name]: values.inherits ? null : values.value } }, { name: topic, pin: found?.pin });
   const form = (bind, { value, inherits }) => html`
     <${Field} label="Value" ...${bind("value")} disabled=${inherits} hint=${meaning(name, value)} />
     ${source === "topic" &&
@@ -94,7 +94,7 @@ function ChangeSetting({ topic, setting }) {
   return html`
     <${Action} small label="Change" title=${`Change ${name}`} initial=${{ value: setting.value ?? "", inherits: false }}
       form=${form} preview=${request("POST", "topic/settings/preview")} shown=${shown} run=${request("PATCH", "topic/settings")}
-      done=${`Changed ${name}`}>
+      needs="topic:alter-configs" done=${`Changed ${name}`}>
       <p class="muted"><${Sentence}>${described(setting)}<//></p>
     <//>
   `;

@@ -32,8 +32,8 @@ export function Topic({ name = "", tab, ...params }) {
   const badges = summary && html`${summary.is_of_cluster && html`<${Badge}>internal<//>`}<${TopicState} ...${summary} />`;
   const actions = summary && html`
     <a class="button primary" href=${href("records", { topic: name })}>Records</a>
-    <${AddPartitions} name=${name} partitions=${summary.partitions} />
-    ${!summary.is_of_cluster && html`<${EmptyTopic} name=${name} />`}<${DeleteTopic} name=${name} />
+    ${!summary.is_of_cluster &&
+    html`<${AddPartitions} name=${name} partitions=${summary.partitions} /><${EmptyTopic} name=${name} /><${DeleteTopic} name=${name} />`}
   `;
   return html`
     <${Page} title=${name} parent=${["Topics", href("topics")]} badges=${badges} actions=${actions}>

@@ -57,7 +57,7 @@ function Fence({ name, disabled }) {
   `;
   return html`
     <${Action} kind="danger" label="Abort transaction" title=${`Abort the transaction of ${name}`} disabled=${disabled}
-      preview=${() => get("transaction", { name })} shown=${shown} run=${() => send("POST", "transaction/fence", { name })}
-      done="The producer is fenced" />
+      preview=${() => get("transaction", { name })} shown=${shown}
+      run=${(_, { pin }) => send("POST", "transaction/fence", { name }, { pin })} done="The producer is fenced" />
   `;
 }
