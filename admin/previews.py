@@ -4,15 +4,18 @@ Each function raises AdminError.
 """
 
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from .client import Admin
 from .configs import Resource, values_of
 from .errors import if_permitted
 from .pins import Pin, topic_pin
 from .resets import offsets_of
-from .schemas.deletion import Deletion
-from .tenants import Tenant
-from .transactions import Transaction
+
+if TYPE_CHECKING:  # commands that scripts repeat import this module, and must start quickly
+    from .schemas.deletion import Deletion
+    from .tenants import Tenant
+    from .transactions import Transaction
 
 
 def of_topic(admin: Admin, name: str) -> Pin:
