@@ -7,7 +7,7 @@ printf "127.0.0.1 %s\n" localhost old node-1 node{1,2,3} {node,host}{1,2,3}.exam
 mount --bind .hosts /etc/hosts
 mount -o remount,bind,ro /
 
-step() {  # LINE COMMAND; the reader confirms each question
+step() {  # LINE COMMAND; there is no terminal, so pages.toml adds --yes where a command would ask
     echo "=== line $1: $2"
     if eval "$2" <<< y > .output 2>&1; then result=passed; else result=failed; fi
     tail -n 15 .output
