@@ -206,7 +206,11 @@ def point_in_time(text: str) -> PointInTime:
 @click.option("--no-groups", is_flag=True, help="Do not restore the offsets and settings of groups, or push subscriptions.")
 @click.option("--rules", is_flag=True, help="Restore ACLs, quotas, tenants and the settings of the cluster and its brokers, too.")
 @click.option("--allow-deletion", is_flag=True, help="Keep a topic's retention even if it deletes restored records.")
-@click.option("--with-deleted", is_flag=True, help="Also restore the topics and the records that clients had deleted.")
+@click.option(
+    "--with-deleted/--without-deleted",
+    default=None,
+    help="Whether to restore the topics and the records that clients had deleted.",
+)
 @allow_loss_option("Restore although records, their schemas or their denials are missing.")
 @dry_run
 @client_options
@@ -225,8 +229,9 @@ def restore(
     the same record as before: their committed offsets are translated. A topic that exists must be empty. After an interruption,
     the same command continues. Read access to the backup is enough.
 
-    Topics and records that clients had deleted before the last run stay deleted. --topic brings back such a topic. The schemas of
-    the backup are added to those that the cluster has.
+    A topic that was deleted before the last run stays deleted, unless --topic names it. If the cluster had deleted records that
+    its retention does not explain, give --with-deleted or --without-deleted. The schemas of the backup are added to those that
+    the cluster has.
 
     With --until, each partition ends before its first record that is not older than an age (2h, 1d) or a time
     (2025-01-31T12:00Z).

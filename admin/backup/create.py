@@ -5,6 +5,7 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 
 from quorumlog.admin.client import Admin
@@ -388,8 +389,7 @@ class Creation:
             states[topic.name] = replace(present_state(topic, now_ms), is_deleted=True)
         log_starts = self._log_starts()
         for name, work in self._works.items():
-            erased = (states[name].erased if name in states else {}) | self._erased(work, log_starts, now_ms)
-            states[name] = replace(present_state(work.topic, now_ms), ends={}, erased=erased)
+            states[name] = self._next_state(work, states.get(name), log_starts, now_ms)
             self._settings.left_out[name] = self.left_out[name]
         for partition, end in sorted(cut.ends.items()):
             if partition.topic in self._works:
@@ -404,15 +404,17 @@ class Creation:
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
 
-    def _erased(self, work: Work, log_starts: Offsets, now_ms: int) -> dict[int, int]:
-        """Return the start of each partition of a topic in which a client has deleted records that the backup has."""
-        folder = self._catalogue.folder(work.topic.name)
-        erased = {}
-        for number, copy in work.topic.partitions.items():
-            start = log_starts.get(TopicPartition(work.topic.name, number), 0)
-            if deletions.is_erased(folder, copy, start, expires_ms=work.expires_ms, now_ms=now_ms):
-                erased[number] = start
-        return erased
+    def _next_state(self, work: Work, previous: TopicState | None, log_starts: Offsets, now_ms: int) -> TopicState:
+        """Return the state of a topic that the run has read, still without its ends."""
+        topic = work.topic
+        places = (TopicPartition(topic.name, number) for number in topic.partitions)
+        starts = {place.partition: log_starts[place] for place in places if place in log_starts}
+        state = replace(present_state(topic, now_ms), ends={}, starts=starts, expires_ms=work.expires_ms)
+        if previous is None:
+            return state
+        state = replace(state, starts=previous.starts | starts)  # a partition may have no leader now
+        erased = deletions.erased_since(self._catalogue.folder(topic.name), topic, previous, state)
+        return replace(state, erased=previous.erased | erased)
 
     def _gone_topics(self, topic_ids: Mapping[str, uuid.UUID]) -> set[str]:
         """Return the copied topics that are deleted, hidden or created again, given the cluster's present topics."""
@@ -497,18 +499,32 @@ class Creation:
             topic = generations.successor(topic)
         topic.settings = settings
         topic.replicas = self._replicas[name]
-        wanted = self._missing_spans(topic, is_continued=old is not None and not replaces)
+        wanted = self._missing_spans(topic, is_continued=not replaces, is_first=name not in self._finished_topics)
         return Work(topic, wanted, is_compacted, replaces, now_ms, tombstones_ms, deletions.expiry_ms(values))
 
-    def _missing_spans(self, topic: TopicCopy, *, is_continued: bool = True) -> dict[int, Span]:
+    @cached_property
+    def _finished_topics(self) -> set[str]:
+        """The topics that an earlier run has read to their ends. In doubt, those are all topics of the backup."""
+        number = self._history.newest(self.backup)
+        if number is None:
+            return set(self.backup.topics if self.backup.finished_ms else ())
+        try:
+            return set(self._history.load(number).topics)
+        except DamagedFile:
+            return set(self.backup.topics)
+
+    def _missing_spans(self, topic: TopicCopy, *, is_continued: bool = True, is_first: bool = False) -> dict[int, Span]:
         """Return the offsets of each partition that the backup still lacks.
 
-        If a copy `is_continued`, the records that were deleted since it was last read are reported.
+        If a copy `is_continued`, the records that were deleted since it was last read are reported. Until the first run
+        for a topic has finished, a partition without copied records begins at the start of its log, and lacks nothing before it.
         """
         spans = stable_spans(self._admin, topic.name, self._notify)
         starts = next_offsets(self._admin, topic, spans)
         for number, span in spans.items():
             copied = topic.partitions.setdefault(number, PartitionCopy(since_ms=topic.read_ms))
+            if is_first and not copied.files:
+                copied.next = max(copied.next, span.start)
             if is_continued and copied.next < span.start:
                 self._note_unread(topic, number, range(copied.next, span.start))
             is_contiguous = copied.next >= span.start and copied.files

@@ -1,7 +1,8 @@
 """Records that the cluster has deleted: those that a backup has never read, and those that a restore must not bring back.
 
 Kafka's protocol shows only that the start of a log has advanced. The records count as *erased* by a client, and not as expired,
-if the topic's retention cannot have deleted them.
+if the retention that two consecutive runs have seen cannot have deleted them. That is no proof, because a shorter retention may
+have been set and undone between the runs. So a restore neither drops nor revives erased records unless the user says which.
 """
 
 import re
@@ -9,12 +10,15 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from quorumlog.admin.left_behind import Omission
+from quorumlog.admin.wording import counted
 
 from . import files
 from .blocks import BackupPath
 from .catalogue import CutPartition, PartitionCopy, TopicCopy
+from .history import TopicState
 from .purges import REPARTITION
 
+ERASED = "erased records"
 UNREAD_MAX = 20  # ranges that the copy of a partition remembers
 PURGED = re.compile(rf".+({REPARTITION}|\.retry\.\d+)")  # topics whose readers delete what they have finished
 
@@ -39,13 +43,39 @@ def expiry_ms(settings: Mapping[str, str]) -> int | None:
     return age_ms if age_ms >= 0 else None
 
 
-def is_erased(folder: BackupPath, copy: PartitionCopy, log_start: int, *, expires_ms: int | None, now_ms: int) -> bool:
-    """Return whether a copy has records before the start of its partition's log that are too young to have expired."""
-    if not copy.files or log_start <= copy.files[0].first or expires_ms == 0:
-        return False
-    return expires_ms is None or files.count_before(folder, copy, now_ms - expires_ms) < files.count_below(
-        folder, copy, log_start
-    )
+def erased_since(folder: BackupPath, topic: TopicCopy, before: TopicState, now: TopicState) -> dict[int, int]:
+    """Return the new start of each partition in which copied records were erased between two runs. Raises DamagedFile."""
+    age_ms = min((state.expires_ms for state in (before, now) if state.expires_ms is not None), default=None)
+    if age_ms == 0 or PURGED.fullmatch(topic.name):
+        return {}
+    erased = {}
+    for number, old_start in before.starts.items():
+        if (start := now.starts[number]) > old_start:
+            copy = topic.partitions[number]
+            indexes = range(files.count_below(folder, copy, old_start), files.count_below(folder, copy, start))
+            if indexes and (age_ms is None or _has_record_since(folder, number, copy, indexes, now.time_ms - age_ms)):
+                erased[number] = start
+    return erased
+
+
+def _has_record_since(folder: BackupPath, number: int, copy: PartitionCopy, indexes: range, time_ms: int) -> bool:
+    """Return whether one of the records with these indexes has a timestamp of at least `time_ms`."""
+    first = max(indexes.start, files.count_before(folder, copy, time_ms))
+    blocks = files.records(folder, number, copy, first, indexes.stop)
+    return first < indexes.stop and any(max(block.times_ms) >= time_ms for block in blocks)
+
+
+def erased_omissions(topic: TopicCopy, rest: TopicCopy, erased: Mapping[int, int]) -> list[Omission]:
+    """Describe the erased records of each partition. `rest` is the topic without them."""
+    return [
+        Omission(
+            ERASED,
+            f"{topic.name}-{number}: the cluster had deleted offsets {copy.files[0].first} to {erased[number] - 1}; "
+            f"--without-deleted leaves out {counted(count, 'record')}",
+        )
+        for number, copy in sorted(topic.partitions.items())
+        if (count := copy.records - rest.partitions[number].records)
+    ]
 
 
 def without_erased(folder: BackupPath, topic: TopicCopy, erased: Mapping[int, int]) -> TopicCopy:

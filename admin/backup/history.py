@@ -31,6 +31,8 @@ class TopicState:
     late: dict[int, list[tuple[int, int]]] = field(default_factory=dict)  # offsets of transactions that were decided later
     is_deleted: bool = False
     erased: dict[int, int] = field(default_factory=dict)  # by partition: the offset before which a client has deleted the records
+    starts: dict[int, int] = field(default_factory=dict)  # by partition: the start of its log; versions up to 0.6 store none
+    expires_ms: int | None = None  # the least age at which the topic's retention deleted records
 
 
 @dataclass(frozen=True, slots=True)

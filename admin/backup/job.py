@@ -40,7 +40,8 @@ class Choice:
     rules: bool = False  # also restore ACLs, quotas, tenants and the settings of brokers
     allow_deletion: bool = False  # accept that retention or compaction deletes restored records
     generation: int | None = None  # by default the newest, with the records of an interrupted run
-    with_deleted: bool = False  # also restore the topics and the records that clients had deleted
+    with_deleted: bool | None = None
+    """Whether to restore the topics and records that clients had deleted. None leaves out topics, and refuses for records."""
     allows_loss: bool = False  # accept what `Restoration.losses` names
 
     def names(self, topics: Sequence[str]) -> dict[str, str]:

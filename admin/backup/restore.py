@@ -11,7 +11,7 @@ from typing import Any
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.consent import require_consent
-from quorumlog.admin.errors import AdminError, if_offered
+from quorumlog.admin.errors import AdminError, InvalidInput, if_offered
 from quorumlog.admin.left_behind import Omission, losses_in, omitted
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
@@ -25,6 +25,7 @@ from quorumlog.metadata.features.shares import AUTHORIZATION_REQUIRED, SUBSCRIPT
 from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.growth import GROWTH
 from quorumlog.registry.records import Record
+from quorumlog.registry.state import RegistryState
 
 from . import deletions, files, generations, retention
 from .blocks import DamagedFile
@@ -35,7 +36,7 @@ from .history import Generation, History, TopicState
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
 from .rules import missing_denials, plan_acls
-from .schema_ids import SCHEMAS, append_to_registry, plan_merge, unreadable_topics
+from .schema_ids import SCHEMAS, append_to_registry, plan_merge, saved_registry, unreadable_topics
 from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
 from .subscriptions import Subscriptions, plan_subscriptions
@@ -183,9 +184,24 @@ class Restoration:
             return False
         return any(targets.ends(self._admin, SCHEMAS, 1).values()) and bool(if_offered(self._admin.features.level))
 
+    def _saved_schemas(self) -> tuple[RegistryState, list[Omission]]:
+        """Return the backup's registry at the selected time or generation, and what to report about it."""
+        until_ms = self._choice.until[1] if self._choice.until else None
+        source, omissions = self._selected_records(self._catalogue.load_topic(SCHEMAS), until_ms)
+        return saved_registry(self._catalogue, source, self._counts(source, until_ms)[0]), omissions
+
+    def _counts(self, source: TopicCopy, until_ms: int | None) -> dict[int, int]:
+        """Return how many records of each partition are restored."""
+        folder = self._catalogue.folder(source.name)
+        return {
+            number: partition.records if until_ms is None else files.count_before(folder, partition, until_ms)
+            for number, partition in sorted(source.partitions.items())
+        }
+
     def _plan_merge(self) -> None:
         """Plan the merge of the backup's schemas into those of the cluster."""
-        merge = plan_merge(self._admin, self._catalogue)
+        saved, self.left_out[SCHEMAS] = self._saved_schemas()
+        merge = plan_merge(self._admin, saved)
         self._schema_records = merge.records
         self.notes.append("the backup's schemas are added to the registry" if merge.records else "the registry has all schemas")
         if subjects := sorted({version.subject for version in merge.displaced}):
@@ -195,8 +211,9 @@ class Restoration:
         """Name the topics that cannot be read without the source's schemas, which this restore leaves out."""
         if not self._lacks_schemas():
             return
-        remedy = "restore that topic under its own name" if SCHEMAS in self.backup.topics else "the backup lacks that topic"
-        if SCHEMAS in self.backup.topics and (topics := unreadable_topics(self._admin, self._catalogue, planned)):
+        saved = self._saved_schemas()[0] if SCHEMAS in self.backup.topics else None
+        remedy = "the backup lacks that topic: import the schemas" if saved is None else "restore that topic under its own name"
+        if topics := unreadable_topics(self._admin, self._catalogue, planned, saved):
             message = f"the records of {join_limited(topics)} cannot be read without the source's {SCHEMAS}; {remedy}"
             self._losses.append(Omission("schemas", message, is_loss=True))
         else:
@@ -249,13 +266,20 @@ class Restoration:
         return selected, [*omissions, *erased]
 
     def _without_erased(self, topic: TopicCopy, state: TopicState) -> tuple[TopicCopy, list[Omission]]:
-        """Return a topic's copy without the records that clients had deleted, unless they are asked for, and a note."""
+        """Return a topic's copy without the records that clients had deleted, unless they are asked for, and notes."""
         if self._choice.with_deleted:
             return topic, []
         rest = deletions.without_erased(self._catalogue.folder(topic.name), topic, state.erased)
-        count = topic.records - rest.records
-        message = f"{topic.name}: not restored without --with-deleted: {counted(count, 'record')} that the cluster had deleted"
-        return rest, [Omission("erased records", message)] if count else []
+        return rest, deletions.erased_omissions(topic, rest, state.erased)
+
+    def _require_choice_about_erased(self) -> None:
+        """Raise InvalidInput if the plan has erased records, and the user has not said whether they return."""
+        erased = [each.message for omissions in self.left_out.values() for each in omissions if each.kind == deletions.ERASED]
+        if erased and self._choice.with_deleted is None:
+            raise InvalidInput(
+                f"{NOT_RESTORED}: a client, or a retention that no run has seen, has deleted records of the backup. "
+                "Give --with-deleted to restore them, or --without-deleted:"
+            ).with_details([f"- {message}" for message in erased])
 
     def plan(self) -> list[Target]:
         """Check the restore without writing anything, and return the plan for each topic.
@@ -276,6 +300,7 @@ class Restoration:
         groups = [group for group, topics in sorted(self.backup.groups.items()) if not names.keys().isdisjoint(topics)]
         self._plan_settings(list(names.values()), groups)
         planned = [self._plan_topic(old, new) for old, new in names.items()]
+        self._require_choice_about_erased()
         if not has_schemas:
             self._note_missing_schemas(planned)
         if self._choice.groups:
@@ -364,7 +389,6 @@ class Restoration:
     def _plan_topic(self, old: str, new: str) -> Target:
         """Plan the restore of the backup's topic `old` under the name `new`. Raises AdminError."""
         source = self._catalogue.load_topic(old)
-        folder = self._catalogue.folder(old)
         begun = self._saved_progress(new)
         until, until_ms = self._choice.until or (None, None)
         if begun is not None:
@@ -382,10 +406,7 @@ class Restoration:
             for offsets in unread[number]
             if offsets[0] < copy.next
         )
-        counts = {
-            number: partition.records if until_ms is None else files.count_before(folder, partition, until_ms)
-            for number, partition in sorted(source.partitions.items())
-        }
+        counts = self._counts(source, until_ms)
         topic = targets.plan_topic(
             self._admin,
             new,

@@ -1,15 +1,15 @@
 """Makes sure that the schema ids in restored records name their schemas, and that no new schema gets one of them."""
 
+import math
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.errors import AdminError
-from quorumlog.admin.observer import SILENT
+from quorumlog.admin.errors import AdminError, if_permitted
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.block import Block
-from quorumlog.admin.records.gapless import TopicReading, stable_spans
+from quorumlog.admin.records.stored_schemas import all_versions, read_registry, registry_after
 from quorumlog.admin.wording import join_limited
 from quorumlog.registry.records import Record
 from quorumlog.registry.schema import RegisteredVersion
@@ -18,7 +18,7 @@ from quorumlog.registry.subjects import context_of
 
 from . import files
 from .blocks import BackupPath
-from .catalogue import Catalogue, PartitionCopy
+from .catalogue import Catalogue, PartitionCopy, TopicCopy
 from .job import Job, Target
 from .schema_merge import Merge, merge, schema_with_id
 
@@ -28,11 +28,15 @@ SAMPLED = 100  # records at each end of a partition
 
 def skip_schema_ids(job: Job, target: Target) -> None:
     """Append the record that leaves a gap after all ids in the backup, also those of later generations. It can be repeated."""
-    folder = job.catalogue.folder(target.source.name)
-    newest = job.catalogue.load_topic(target.source.name).partitions[0]
+    append_to_registry(job.admin, [saved_registry(job.catalogue, target.source, target.counts[0]).id_skipping_record()])
+
+
+def saved_registry(catalogue: Catalogue, source: TopicCopy, count: int) -> RegistryState:
+    """Return the registry after `count` records of a copy of `_schemas`. Its last ids are those of the whole backup."""
+    folder = catalogue.folder(source.name)
+    newest = catalogue.load_topic(source.name).partitions[0]
     last_ids = _replayed(folder, [(copy, copy.records) for copy in (*newest.earlier, newest)]).last_ids
-    restored = _replayed(folder, [(target.source.partitions[0], target.counts[0])])
-    append_to_registry(job.admin, [replace(restored, last_ids=last_ids).id_skipping_record()])
+    return replace(_replayed(folder, [(source.partitions[0], count)]), last_ids=last_ids)
 
 
 def append_to_registry(admin: Admin, records: Sequence[Record]) -> None:
@@ -44,9 +48,9 @@ def append_to_registry(admin: Admin, records: Sequence[Record]) -> None:
         writing.write(block)
 
 
-def plan_merge(admin: Admin, catalogue: Catalogue) -> Merge:
+def plan_merge(admin: Admin, saved: RegistryState) -> Merge:
     """Plan the merge of the backup's schemas into the cluster's. Raises AdminError if its records could lose their schemas."""
-    planned = merge(_present(admin), _saved(catalogue))
+    planned = merge(read_registry(admin), saved)
     if used := sorted({version.subject for version in planned.displaced if _may_be_used(admin, version)}):
         raise AdminError(
             f"the backup has other ids for the schemas of {join_limited(used)}, or other schemas with their ids, and records of "
@@ -55,25 +59,30 @@ def plan_merge(admin: Admin, catalogue: Catalogue) -> Merge:
     return planned
 
 
-def unreadable_topics(admin: Admin, catalogue: Catalogue, planned: Sequence[Target]) -> list[str]:
-    """Return the topics whose records need a schema of the backup that the cluster lacks under its id. Raises AdminError.
+def unreadable_topics(admin: Admin, catalogue: Catalogue, planned: Sequence[Target], saved: RegistryState | None) -> list[str]:
+    """Return the topics whose records need a schema that the cluster lacks under its id. Raises AdminError.
 
-    The first and last records of each partition show which subjects a topic uses. It may use each of their versions.
+    `saved` is the backup's registry, if it has one. The first and last records of each partition show which ids a topic uses.
     """
-    saved = _saved(catalogue)
-    context = context_of("")
-    needed: dict[str, list[RegisteredVersion]] = {}
-    for target in planned:
-        ids = set(_sampled_ids(catalogue, target))
-        subjects = {version.subject for schema_id in ids for version in saved.versions_with_id(context, schema_id)}
-        if subjects:
-            needed[target.topic.name] = [version for name in subjects for version in saved.versions(name, with_deleted=True)]
-    present = _present(admin) if needed and admin.topics.find(SCHEMAS) else RegistryState()
+    id_max = math.inf if saved is None else max(saved.last_ids.values(), default=0)  # other bytes merely look like an id
+    used = {target.topic.name: {each for each in _sampled_ids(catalogue, target) if 0 < each <= id_max} for target in planned}
+    if not any(used.values()):
+        return []
+    present = if_permitted(lambda: read_registry(admin)) or RegistryState()
+    present_ids = {version.id for version in all_versions(present)}
     return [
         topic
-        for topic, versions in needed.items()
-        if any(schema_with_id(present, context, version.id) != version.schema for version in versions)
+        for topic, ids in used.items()
+        if not ids <= present_ids or (saved is not None and _lacks_versions(present, saved, ids))
     ]
+
+
+def _lacks_versions(present: RegistryState, saved: RegistryState, ids: Iterable[int]) -> bool:
+    """Return whether the cluster lacks a version of a subject that has one of these ids. Records may use each version."""
+    context = context_of("")
+    subjects = {version.subject for schema_id in ids for version in saved.versions_with_id(context, schema_id)}
+    versions = (version for subject in subjects for version in saved.versions(subject, with_deleted=True))
+    return any(schema_with_id(present, context, version.id) != version.schema for version in versions)
 
 
 def _sampled_ids(catalogue: Catalogue, target: Target) -> Iterator[int]:
@@ -94,25 +103,6 @@ def _may_be_used(admin: Admin, version: RegisteredVersion) -> bool:
     return any(admin.topics.record_count(topic) for topic in candidates)
 
 
-def _present(admin: Admin) -> RegistryState:
-    """Read the state of the cluster's registry."""
-    return _state_after(TopicReading(admin, SCHEMAS, stable_spans(admin, SCHEMAS, SILENT.notify), SILENT.notify).blocks())
-
-
-def _saved(catalogue: Catalogue) -> RegistryState:
-    """Read the newest state of the backup's registry."""
-    newest = catalogue.load_topic(SCHEMAS).partitions[0]
-    return _replayed(catalogue.folder(SCHEMAS), [(newest, newest.records)])
-
-
 def _replayed(folder: BackupPath, copies: Iterable[tuple[PartitionCopy, int]]) -> RegistryState:
     """Return the registry's state after the given number of records of each copy."""
-    return _state_after(block for copy, count in copies for block in files.records(folder, 0, copy, 0, count))
-
-
-def _state_after(blocks: Iterable[Block]) -> RegistryState:
-    state = RegistryState()
-    for block in blocks:
-        for key, value in zip(block.keys, block.values, strict=True):
-            state = state.replay(key or b"", value)
-    return state
+    return registry_after(block for copy, count in copies for block in files.records(folder, 0, copy, 0, count))

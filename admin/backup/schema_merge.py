@@ -6,6 +6,7 @@ and otherwise gets another number or id where its own is taken. That is right on
 
 from dataclasses import dataclass, replace
 
+from quorumlog.admin.records.stored_schemas import all_versions
 from quorumlog.registry.records import CONFIG, CONTEXT, MODE, SCHEMA, TENANT, Key, Record, encode_json, encode_key, schema_value
 from quorumlog.registry.schema import RegisteredVersion, Schema
 from quorumlog.registry.state import RegistryState, SubjectVersion
@@ -22,14 +23,14 @@ class Merge:
 
 def merge(present: RegistryState, saved: RegistryState) -> Merge:
     """Plan the merge of a backup's registry into the present one. If that has all of the backup's versions, nothing changes."""
-    missing = [version for version in _versions(saved) if not _has(present, version)]
+    missing = [version for version in all_versions(saved) if not _has(present, version)]
     if not missing:
         return Merge([], [])
     merged = saved.replay(*saved.id_skipping_record())
     merged = merged.replay(*replace(merged, last_ids=present.last_ids).id_preserving_record(()))
     numbers: dict[SubjectVersion, int] = {}  # the new ones, by the old ones
     displaced = []
-    for version in sorted(_versions(present), key=lambda version: (bool(version.schema.references), version.id, version.number)):
+    for version in sorted(all_versions(present), key=lambda each: (bool(each.schema.references), each.id, each.number)):
         placed = _placed(replace(version, schema=_with_references(version, numbers)), merged)
         numbers[version.subject, version.number] = placed.number
         merged = merged.replay(*_record(merged, placed))
@@ -38,10 +39,10 @@ def merge(present: RegistryState, saved: RegistryState) -> Merge:
     # All removals come first, so that no id has two schemas at any time.
     removals: list[Record] = [
         present.record(Key(SCHEMA, version.subject, version.number), None)
-        for version in _versions(present)
+        for version in all_versions(present)
         if not _has(merged, version)
     ]
-    additions = [_record(present, version) for version in _versions(merged) if not _has(present, version)]
+    additions = [_record(present, version) for version in all_versions(merged) if not _has(present, version)]
     return Merge([*removals, *additions, *_missing_settings(present, saved), merged.id_preserving_record(())], displaced)
 
 
@@ -86,10 +87,6 @@ def _missing_settings(present: RegistryState, saved: RegistryState) -> list[Reco
         if subject in saved.modes and subject not in present.modes:
             records.append(present.record(Key(MODE, subject), encode_json({"mode": saved.modes[subject]})))
     return records
-
-
-def _versions(state: RegistryState) -> list[RegisteredVersion]:
-    return [version for subject in sorted(state.subjects) for version in state.versions(subject, with_deleted=True)]
 
 
 def _has(state: RegistryState, version: RegisteredVersion) -> bool:
