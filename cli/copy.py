@@ -92,7 +92,8 @@ def copy(
 
     --since-promotion is the way back after a migration. It continues each topic of the old cluster where the mirror was promoted,
     and creates the topics and partitions that were added since. You can repeat it, also after a failure: no record is lost or
-    doubled. It refuses a topic to which another client has written in the old cluster.
+    doubled. It refuses a topic to which another client has written in the old cluster. Without --allow-loss, it also refuses
+    while the old cluster lacks schemas of this one.
     """
     if since_promotion:
         _check_way_back(has_topic=topic is not None, has_cluster=bool(to_addresses or to_config))

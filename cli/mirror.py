@@ -351,7 +351,7 @@ def verify(name: str, topics: Sequence[str], stalled_s: float, admin: Admin, out
     is_flag=True,
     help="If the source cannot be fenced: promote although it has open transactions, or groups with members.",
 )
-@allow_loss_option("Promote although groups, schemas or denials of the topics stay at the source.")
+@allow_loss_option("Promote although groups, schemas or denials of the topics stay at the source, or offsets differ.")
 @rehearsal_option
 @stalled_option
 @removal_options
@@ -364,7 +364,7 @@ def promote(
 
     A standby fences its primary, which then refuses records and offsets, and aborts its open transactions. With any other
     mirror, stop the producers and consumers of the source first. To rehearse beside running producers, use `failover`.
-    The command refuses if groups, schemas or denials of the topics would stay behind.
+    The command refuses if groups, schemas or denials of the topics would stay behind, or if a group has other offsets here.
     Example: quorumlog mirror promote move
     """
     mirror_status = read_status(admin, name, topics)
@@ -413,10 +413,10 @@ def failover(
         raise click.UsageError("give --fence or --rehearsal, not both")
     fences = fence if fence or is_rehearsal else None
     if dry_run:
-        _print_ending(ending.preview_failover(admin, name, fences=fences), output)
+        _print_ending(ending.preview_failover(admin, name, fences=fences, allows_loss=allows_loss), output)
         return
     if will_ask(yes=yes):
-        for line in _ending_lines(ending.preview_failover(admin, name, fences=fences)):
+        for line in _ending_lines(ending.preview_failover(admin, name, fences=fences, allows_loss=allows_loss)):
             notify(line)
         confirm("Fail over?", yes=yes)
     ending.fail_over(admin, name, on_report=lambda report: _print_ending(report, output), fences=fences, allows_loss=allows_loss)

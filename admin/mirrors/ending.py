@@ -1,5 +1,6 @@
 """The end of a mirror: its topics accept producers. `promote` waits until nothing is missing, and `fail_over` does not."""
 
+import re
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -37,6 +38,8 @@ RUNNING_REMEDIES = (
     ". If it was dropped on purpose, delete it here too",
     f". {NEW_SOURCE_REMEDY}",
 )
+# The nodes' sentence about a group that has another offset here. It names the first such partition, and counts further ones.
+OTHER_OFFSET = re.compile(r".+: its offset of (?P<topic>\S+)-\d+ is \w+ here, and \d+ at the source(?P<further>; .+)?")
 NO_REPORT = "anything, unless it was promoted: the mirror had ended already, and this cluster has no report of that"
 
 
@@ -57,8 +60,8 @@ def promote(
     A standby fences its primary first. If the source cannot be fenced, its clients must have stopped, unless `ignores_clients`. A
     rehearsal does neither.
 
-    Raises ConsentNeeded if groups, schemas or denials would stay behind, Stalled if the lag has not fallen for `stalled_s`, and
-    AdminError.
+    Raises ConsentNeeded if groups, schemas or denials would stay behind, or if a group has other offsets here. Raises Stalled
+    if the lag has not fallen for `stalled_s`, and AdminError.
     """
     status = _check_end(admin, name, topics)
     if status.state == ENDED:
@@ -74,10 +77,12 @@ def promote(
         _refuse_uncopied(admin, status, allows_loss=allows_loss)
         with fencing(admin, status, observer):
             status = _catch_up_and_verify(waiting, FenceGuard(admin), verifies=verifies)
+            _refuse_other_offsets(status, allows_loss=allows_loss)
     else:
         guard = no_guard if is_rehearsal or ignores_clients else ClientGuard(admin)
         status = _catch_up_and_verify(waiting, guard, verifies=verifies)
         _refuse_uncopied(admin, status, allows_loss=allows_loss or is_rehearsal)
+        _refuse_other_offsets(status, allows_loss=allows_loss or is_rehearsal)
     ending = replace(_ending(admin, status), fences_source=is_fencing)
     if status.state != ENDED:
         _end(admin, topics, ending)
@@ -90,12 +95,28 @@ def _refuse_uncopied(admin: Admin, status: MirrorStatus, *, allows_loss: bool) -
     if allows_loss or status.state == ENDED:
         return
     try:
-        uncopied = admin.transport.persist(lambda: ask_source(admin, status.name, SOURCE_UNCOPIED, dict[str, list[str]])) or {}
+        uncopied = admin.transport.persist(lambda: ask_source(admin, status.name, SOURCE_UNCOPIED, dict[str, list[str]]))
+        if uncopied is None:
+            raise Unsupported("this cluster has nodes of version 0.6; upgrade them")
         losses = [sentence for sentence, topics in uncopied.items() if not status.topics.keys().isdisjoint(topics)]
     except AdminError as error:
         losses = [f"what stays behind cannot be checked now: {error}"]
     outcome = f"mirror {status.name!r} was not promoted. `quorumlog mirror alter {status.name}` selects what it copies"
     require_consent(losses, is_given=allows_loss, outcome=outcome)
+
+
+def _refuse_other_offsets(status: MirrorStatus, *, allows_loss: bool) -> None:
+    """Raise ConsentNeeded if a selected group would not continue in these topics where it is at the source.
+
+    The mirror keeps the offsets of groups that the source has deleted or expired. That is ordinary, and no loss.
+    """
+    losses = [
+        difference
+        for difference in status.differences
+        if (match := OTHER_OFFSET.fullmatch(difference)) and (match["topic"] in status.topics or match["further"])
+    ]
+    outcome = f"mirror {status.name!r} was not promoted. Delete such a group here, so that the mirror copies its offsets"
+    require_consent(losses, is_given=allows_loss or status.state == ENDED, outcome=outcome)
 
 
 def _can_fence(admin: Admin, status: MirrorStatus, observer: Observer) -> bool:
@@ -143,6 +164,7 @@ def preview_promotion(
         return obstacles(status)
     if not status.problems:
         _refuse_uncopied(admin, status, allows_loss=allows_loss)
+        _refuse_other_offsets(status, allows_loss=allows_loss)
     if not topics and _can_fence(admin, status, observer):
         observer.notify("a promotion would fence the primary, and abort its open transactions")
         return obstacles(status)
@@ -191,9 +213,10 @@ def _check_records(admin: Admin, name: str, topics: Sequence[str], stalled_s: fl
     return []
 
 
-def preview_failover(admin: Admin, name: str, *, fences: bool | None = None) -> FinalMirrorReport:
-    """Return what `fail_over` would report now, if the source is lost or `fences` is given. Raises AdminError."""
+def preview_failover(admin: Admin, name: str, *, fences: bool | None = None, allows_loss: bool = False) -> FinalMirrorReport:
+    """Make the checks of `fail_over`, and return what it would report now. Raises AdminError."""
     is_fencing = _will_fence(admin, read_status(admin, name), fences)
+    _refuse_two_writers(admin, name, fences=fences, allows_loss=allows_loss)
     requested_s = time.monotonic()
     report = _failover(admin, _between_cuts(admin, read_status(admin, name)), requested_s)
     return replace(report, fences_source=is_fencing)

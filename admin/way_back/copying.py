@@ -8,6 +8,7 @@ from types import TracebackType
 from typing import Self
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records import targets
@@ -30,6 +31,7 @@ from .groups import move_groups, obstacles, read_groups
 from .journal import Journal
 from .planning import ADD_PARTITIONS, APPEND, CREATE, Planner, TopicPlan
 from .progress import Progress
+from .schemas import missing_schemas
 from .sending import new_producer_id, send_block
 
 PAUSE_S = 0.5  # between the passes of a copy that follows
@@ -65,6 +67,7 @@ class WayBack:
         self._admin = admin
         self._to_admin = to_admin
         self._observer = observer
+        self._allows_loss = allows_loss
         self._notices: set[str] = set()
         self._copied: Counter[str] = Counter()  # records, by topic
         self._producer_id = NO_PRODUCER
@@ -79,6 +82,7 @@ class WayBack:
 
     def preview(self, groups: Sequence[str] = ()) -> Outcome:
         """Return what `run` would do, and report what would keep the groups from moving now. It writes nothing."""
+        self._require_schemas()
         plans = self._planner.plan()
         for plan in plans:
             if plan.action == CREATE:
@@ -94,6 +98,7 @@ class WayBack:
 
     def run(self, groups: Sequence[str] = ()) -> Outcome:
         """Copy the committed records that the target lacks, and then move the groups that match these regular expressions."""
+        self._require_schemas()
         first_plans = self._plan()
         if groups:
             self._await_markers(first_plans)
@@ -111,6 +116,7 @@ class WayBack:
 
     def follow(self, check_stop: Callable[[], None]) -> None:
         """Copy new records, partitions and topics until `check_stop` raises an exception."""
+        self._require_schemas()
         reported_s = time.monotonic() - REPORT_S
         while True:
             began_s = time.monotonic()
@@ -121,6 +127,13 @@ class WayBack:
                 self._observer.notify(f"{count} copied; the target is {reported_s - began_s:.1f} s behind")
             time.sleep(PAUSE_S)
             check_stop()
+
+    def _require_schemas(self) -> None:
+        """Raise ConsentNeeded if the target lacks schemas that the copied records may need."""
+        missing = missing_schemas(self._admin, self._to_admin)
+        require_consent(missing, is_given=self._allows_loss, outcome="nothing was copied")
+        for sentence in missing:
+            self._notify_once(sentence)
 
     def _plan(self) -> list[TopicPlan]:
         try:

@@ -123,11 +123,6 @@ class Planner:
         names, left_out = checks.selected_topics(topics, self._patterns)
         if not names:
             raise NotFound(f"no topic that can be copied matches {join_limited(list(map(repr, self._patterns)))}")
-        if SCHEMAS_TOPIC in topics:
-            self._notify(
-                "schemas are not copied: move new ones with `quorumlog schema export DIRECTORY`, and then "
-                "`quorumlog schema import DIRECTORY --registry URL`"
-            )
         if left_out := [name for name in left_out if name != SCHEMAS_TOPIC]:
             self._notify(f"left out, unless --topics has the exact name: {join_limited(left_out)}")
         return [topics[name] for name in names]

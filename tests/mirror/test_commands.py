@@ -84,7 +84,8 @@ def test_failover_and_failback_report_lost_records_before_truncating(old, new):
     run(new, "mirror", "pause", "standby")
     wait_for(new, "standby", state="paused")
     write(old, "split", *(f"lost {number}" for number in range(100)))
-    assert "split-0: " in run(new, "mirror", "failover", "standby", "--dry-run").output
+    assert "the source works" in run(new, "mirror", "failover", "standby", "--dry-run", status=1).output
+    assert "split-0: " in run(new, "mirror", "failover", "standby", "--dry-run", "--rehearsal").output
     assert data(new, "mirror", "describe", "standby")["state"] == "paused"
     assert "offset 2" in data(new, "mirror", "failover", "standby", "--rehearsal")["may_be_missing"][0]
     for topic in ("split", "whole"):

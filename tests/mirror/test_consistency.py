@@ -163,7 +163,8 @@ def test_a_failover_doubts_what_compaction_had_removed_until_all_partitions_catc
         return original(copy, b"" if copy._partition.tp == ORDERS else records, **marks)
 
     def doubts():
-        return {(one.producer_id, one.topic) for one in preview_failover(new.client, "standby").doubtful_transactions}
+        report = preview_failover(new.client, "standby", fences=False)
+        return {(one.producer_id, one.topic) for one in report.doubtful_transactions}
 
     with patch.object(PartitionMirror, "append_fetched", take):
         create(new, "standby", old, "--topics", ".*")

@@ -53,7 +53,9 @@ def test_a_promotion_names_each_group_that_differs(old, new):
         new.client.groups.commit(group, {ORDERS: 3})
     new.client.groups.commit("app-at-the-start", {ORDERS: 0})
     old.client.groups.delete("app-deleted")
-    assert data(new, "mirror", "promote", "move")["differences"] == [
+    refusal = run(new, "mirror", "promote", "move", status=1).output
+    assert "- group app-tried" in refusal and "- share group app-workers" in refusal and "app-deleted" not in refusal
+    assert data(new, "mirror", "promote", "move", "--allow-loss")["differences"] == [
         "group app-deleted: its offset of orders-0 is 1 here, and none at the source",
         "group app-tried: its offset of orders-0 is 3 here, and 1 at the source",
         "share group app-workers: its offset of orders-0 is none here, and 1 at the source",

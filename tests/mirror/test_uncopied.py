@@ -1,9 +1,13 @@
 """Tests that a promotion refuses to leave the groups, schemas or denials of its topics at the source."""
 
+from unittest import mock
+
 import pytest
 
 from quorumlog.admin import TopicPartition
-from tests.mirror.operating import acl, create, on_virtual_time, run, write
+from quorumlog.admin.mirrors import ending
+from tests.mirror.operating import TIMEOUT_S, acl, create, on_virtual_time, run, write
+from tests.support.waiting import wait_until
 
 pytestmark = on_virtual_time
 
@@ -48,3 +52,23 @@ def test_schemas_stay_behind_only_with_consent(old, new, option):
     assert "--schemas copies them" in refusal(new)
     run(new, "mirror", "promote", "move", option)
     assert write(new, "orders", "d") == []
+
+
+def test_a_group_that_has_read_further_here_must_be_deleted(old, new):
+    old.client.groups.commit("billing", {ORDERS: 1})
+    create(new, "move", old, "--topic", "orders", "--topic", old.create_topic("unread"), "--groups", "billing")
+    wait_until(lambda: new.client.groups.offsets("billing") == {ORDERS: 1}, "the offset", timeout_s=TIMEOUT_S)
+    new.client.groups.commit("billing", {ORDERS: 3})
+    for words in ((), ("--dry-run",)):
+        assert "- group billing: its offset of orders-0 is 3 here, and 1 at the source" in refusal(new, *words)
+    run(new, "mirror", "promote", "move", "--topic", "unread")
+    new.client.groups.delete("billing")
+    run(new, "mirror", "promote", "move")
+    assert new.client.groups.offsets("billing") == {ORDERS: 1}
+
+
+def test_nodes_that_cannot_check_what_stays_behind_need_consent(old, new):
+    create(new, "move", old, "--topic", "orders")
+    with mock.patch.object(ending, "ask_source", return_value=None):
+        assert "nodes of version 0.6" in refusal(new)
+        run(new, "mirror", "promote", "move", "--allow-loss")

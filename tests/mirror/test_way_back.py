@@ -13,6 +13,7 @@ from quorumlog.admin.groups import Commit
 from quorumlog.admin.way_back import copying, journal, sending
 from quorumlog.admin.way_back.checks import JOURNAL_TOPIC
 from quorumlog.admin.way_back.copying import WayBack
+from tests.admin.backing_up import registry
 from tests.mirror.operating import TIMEOUT_S, create, in_transaction, producer_of, read, run, write
 from tests.mirror.returning import ORDERS, back, contents, promote, unread
 from tests.support.waiting import wait_until
@@ -227,3 +228,16 @@ def test_a_compacted_topic_is_refused_only_if_its_tombstones_may_have_expired(ol
 )
 def test_contradicting_options_are_refused_before_any_request(words, message):
     assert message in run(mock.Mock(bootstrap_servers="127.0.0.1:1"), "copy", *words.split(), status=2).output
+
+
+def test_new_schemas_must_be_moved_first(old, new):
+    promote(new, old)
+    write(new, "orders", "d")
+    registry(new, "/subjects/orders-value/versions", {"schema": '"string"'})
+    for words in ((), ("--dry-run",), ("--follow",)):
+        assert "lacks schemas of orders-value" in back(new, old, *words, status=1)
+    assert len(read(old, "orders")) == 3
+    assert "lacks schemas of orders-value" in back(new, old, "--allow-loss")
+    registry(old, "/subjects/orders-value/versions", {"schema": '"string"'})
+    assert "schemas" not in back(new, old)
+    assert contents(old, "orders") == contents(new, "orders")

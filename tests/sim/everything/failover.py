@@ -72,7 +72,8 @@ class FailoverWorld(EverythingWorld):
             service.result() if service.done() else service.cancel()
         await suffering
         await asyncio.sleep(LATE_S if self.plan.seed % 10 == 0 else 0)
-        report = await blocking(ending.fail_over, standby.admin, mirroring.NAME, stalled_s=mirroring.STALLED_S)
+        fences = False if self._is_rehearsal else None
+        report = await blocking(ending.fail_over, standby.admin, mirroring.NAME, stalled_s=mirroring.STALLED_S, fences=fences)
         self.events_sent = len(self._written)
         self.struck["exact failover" if report.is_exactly_once else "failover with a warning"] += 1
         if report.is_exactly_once:
@@ -115,7 +116,9 @@ class FailoverWorld(EverythingWorld):
         ways = [[lines.cut for lines in self._destination.lines.values()], []]
         if not self.plan.faults:
             ways.append([machine.kill for machine in self.machines.values()])
-        for lose in self.rng.choice(ways):
+        way = self.rng.choice(ways)
+        self._is_rehearsal = not way
+        for lose in way:
             self.loop.call_later(self.rng.uniform(0.0, CUTS_APART_S), lose)
 
     async def _check(self, ends: dict[NamedPartition, int]) -> None:

@@ -60,8 +60,9 @@ def verify(admin: Admin, ledger: Ledger, *, is_way_back: bool) -> None:
         raise Violation("verification-agrees", "; ".join(differences))
 
 
-def promote(admin: Admin) -> None:
-    ending.promote(admin, NAME, stalled_s=STALLED_S)
+def promote(admin: Admin, *, is_way_back: bool) -> None:
+    """Promote the mirror. On the way back, accept that groups had read further in this cluster."""
+    ending.promote(admin, NAME, stalled_s=STALLED_S, allows_loss=is_way_back)
 
 
 def fail_over(admin: Admin, ledger: Ledger) -> dict[NamedPartition, int]:

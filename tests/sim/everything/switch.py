@@ -69,6 +69,7 @@ class SwitchWorld(EverythingWorld):
         numbers = count(1)
         self._primary, self._standby = Residents(self, numbers), Residents(self._destination, numbers)
         self._promised: set[bytes] = set()
+        self._has_failed_over = False
         self._standby.close()
         await self._follow()
         residents = (self._primary, self._standby)
@@ -104,7 +105,9 @@ class SwitchWorld(EverythingWorld):
     async def _promote(self) -> None:
         old, new = self._primary, self._standby
         new.open()
-        await self._command(150, lambda admin: ending.promote(admin, mirroring.NAME, stalled_s=mirroring.STALLED_S), new.site)
+        # After a failover, a group that stayed in the fenced cluster keeps its own offsets there.
+        promote = partial(ending.promote, name=mirroring.NAME, stalled_s=mirroring.STALLED_S, allows_loss=self._has_failed_over)
+        await self._command(150, promote, new.site)
         old.close()
         self._primary, self._standby = new, old
         acknowledged = old.take_acknowledged()
@@ -163,6 +166,7 @@ class SwitchWorld(EverythingWorld):
         self._standby.open()
         await self._command(40, lambda admin: ending.fail_over(admin, mirroring.NAME), self._standby.site)
         self._primary, self._standby = self._standby, self._primary
+        self._has_failed_over = True
 
     async def _command(self, waits_max: int, command: Callable[..., object], *sites: Site) -> None:
         """Run a command, which is interrupted once in half of the cases, and repeat it as long as faults make it fail."""

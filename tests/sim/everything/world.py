@@ -174,8 +174,9 @@ class EverythingWorld(Site):
 
     async def _promote(self, source: Site, site: Site, inventory: Inventory) -> None:
         await blocking(mirroring.verify, site.admin, self._ledger, is_way_back=site is self)
-        await self._interrupt(300, mirroring.promote, site)
-        await blocking(mirroring.promote, site.admin)
+        promote = partial(mirroring.promote, is_way_back=site is self)
+        await self._interrupt(300, promote, site)
+        await blocking(promote, site.admin)
         await _all_of([source.stop(), self._arrive(site, self._mirrored(inventory), {})])
 
     async def _restore_from(self, objects: dict[str, bytes]) -> dict[NamedPartition, int]:
