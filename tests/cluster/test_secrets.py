@@ -122,7 +122,8 @@ def test_metrics_without_a_login_have_no_name_that_a_user_has_chosen(cluster):
 
 
 @pytest.mark.parametrize("name", CLIENT_SECRETS)
-def test_no_command_repeats_a_secret_property(cluster, name):
+def test_no_command_repeats_a_secret_property(cluster, name, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     given = f"{name}={CLIENT_SECRETS[name]}"
     shown = {
         "-X": output_of("topics list -X", given, "-b", cluster.bootstrap_servers),
@@ -130,6 +131,7 @@ def test_no_command_repeats_a_secret_property(cluster, name):
         "describe": output_of("profile describe marked"),
         "list": output_of("profile list"),
     }
+    assert "(hidden)" in shown["describe"]
     assert with_mark(shown) == []
 
 
