@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from quorumlog.admin.client import Admin
 from quorumlog.admin.records.decoding import is_text
 from quorumlog.admin.records.positions import EARLIEST, Goal, spans
-from quorumlog.admin.records.reading import Reader
+from quorumlog.admin.records.reading import SKIPS_DELETED, Reader
 
 from .fields import Candidate, Fields, proposed
 from .heavy import SpaceSaving
@@ -20,7 +20,7 @@ KEYS_SHOWN = 10
 COUNTERS = 2000
 SAMPLE = 50_000
 EMPTY_MENTIONED = 0.001  # share of the records
-SETTINGS = {"queued.min.messages": 1000}  # by default, 100,000 records would be fetched ahead of each piece
+SETTINGS = SKIPS_DELETED | {"queued.min.messages": 1000}  # by default, 100,000 records would be fetched ahead of each piece
 
 
 @dataclass(frozen=True, slots=True)
