@@ -53,6 +53,7 @@ class Check(Enum):
     HANGING_TRANSACTION = "hanging-transaction", CRITICAL
     WRONG_CLOCK = "wrong-clock", CRITICAL
     HIDDEN_PARTITIONS = "hidden-partitions", CRITICAL  # only for a client that does not see them in the metadata
+    HIDDEN_TOPICS = "hidden-topics", WARNING  # likewise
     LOST_REPLICAS = "lost-replicas", WARNING
     DELETED_JOBS = "deleted-jobs", WARNING
     ABANDONED_QUEUE = "abandoned-queue", WARNING

@@ -467,7 +467,8 @@ def _split_text(state: SinkCheckpoint, split: Split) -> str:
     is_committed = any(re.match(rf"{re.escape(path)}($|[.\[])", leaf) for leaf, _ in leaves(state.kind))
     remedy = f"Write the topic to a new destination with {option!r}" if is_committed else f"Pass {option!r}"
     return (
-        f"{state.topic}: the field {path!r} has values that do not fit its column, so the sink has stopped before them. "
+        f"{state.topic}: the field {path!r} has values that do not fit its column, so the sink has stopped before them, "
+        f"with {counted(state.rows, 'row')} in the table. "
         f"{remedy}. Or pass --split-columns: they then go to a second column, which your queries must also read"
     )
 

@@ -75,17 +75,19 @@ class NodeFindings:
         return [finding for findings in results for finding in findings]
 
     def _hidden_partitions(self, question: ReportRequest) -> Iterator[NodeFinding]:
-        """Yield a finding if a partition is not whole, and the client cannot learn that from the metadata."""
+        """Yield a finding if the client cannot see all topics, and another if a partition of those is not whole."""
         if _may_describe_topic(question, ANY_TOPIC):
             return
-        for topic in self._cluster.image.topics.values():
-            states = topic.partitions.values()
-            is_whole = all(state.leader != NO_LEADER and set(state.original) <= set(state.isr) for state in states)
-            if not is_whole and not _may_describe_topic(question, topic.name):
-                yield Check.HIDDEN_PARTITIONS.finding(
-                    "a topic that this user may not describe has a partition that is under-replicated, or without a leader"
-                )
-                return
+        hidden = [topic for topic in self._cluster.image.topics.values() if not _may_describe_topic(question, topic.name)]
+        if hidden:
+            yield Check.HIDDEN_TOPICS.finding(
+                "the numbers of partitions lack the topics that this user may not describe; the nodes have checked those too"
+            )
+        states = (state for topic in hidden for state in topic.partitions.values())
+        if not all(state.leader != NO_LEADER and set(state.original) <= set(state.isr) for state in states):
+            yield Check.HIDDEN_PARTITIONS.finding(
+                "a topic that this user may not describe has a partition that is under-replicated, or without a leader"
+            )
 
     def _worded(self, finding: NodeFinding) -> NodeFinding:
         """Name this node in a finding, and shorten what would not fit into a report."""

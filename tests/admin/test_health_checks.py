@@ -117,7 +117,8 @@ def test_a_hidden_partition_that_is_not_whole_counts_without_its_name():
     with Cluster(nodes=3, settings=OPEN) as cluster, Admin(cluster.bootstrap_servers) as admin:
         cluster.create_topic("secret", partitions=1)
         allow(cluster, "owner", "read", "topic:secret")
-        assert check_health(admin).healthy
+        health = check_health(admin)
+        assert health.healthy and any("lack the topics that this user may not describe" in text for text in health.warnings)
         cluster.stop(cluster.controller() % 3 + 1)
         reason = "a topic that this user may not describe has a partition that is under-replicated, or without a leader"
         wait_until(lambda: reason in check_health(admin).reasons)
