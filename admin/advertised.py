@@ -18,11 +18,10 @@ from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey
 
-from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address, split_address
+from .connection import BROKERS, Connection, ConnectionProblem, NodeUnavailable, join_address, split_address
 from .errors import FAILURES_SHOWN, AdminError, Unavailable
 from .settings.servers import LOOPBACK
 
-BROKERS = OutgoingRequest(ApiKey.METADATA, {"topics": []}, range(1, 100))
 PROBE_S = 3.0  # for the probes of one attempt
 RESPONSE_S = 10.0  # a response that misses its attempt counts in the next one
 GRACE_S = 4.0  # in which an address may begin to work, as the name of a new pod does

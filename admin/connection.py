@@ -13,6 +13,7 @@ from enum import Enum
 from quorumlog.host.network.race import SHARED_RESOLVER, dial_blocking
 from quorumlog.wire.client.conversation import (
     KEYS_UNAVAILABLE,
+    OWN_SOFTWARE,
     Conversation,
     LoginFailed,
     OutgoingRequest,
@@ -20,19 +21,23 @@ from quorumlog.wire.client.conversation import (
     UnsupportedVersion,
 )
 from quorumlog.wire.codec import DecodeError, EncodeError, Struct
+from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.levels import FEATURE, why_too_old
 
 from .errors import InvalidInput, Unavailable, Unsupported
 from .handshakes import finishing_before_exit
+from .settings.known_nodes import KnownNode
 from .settings.oauth import ProviderUnavailable, TokenError
 from .settings.servers import OAUTHBEARER, Security, token_source
 
+BROKERS = OutgoingRequest(ApiKey.METADATA, {"topics": []}, range(1, 100))
 ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[^\s:,\[\]]+):(\d{1,5})")
 OPENING_BYTES_MAX = 1 << 20  # of a response, until the server is known to speak Kafka's protocol
 RESPONSE_BYTES_MAX = 256 << 20
 SESSION_FRACTION = 0.8  # of a SASL session, after which the connection is not used again, unless its login is renewed
 IDLE_MAX_S = 60.0  # an older idle connection is not used again; servers and firewalls close idle connections
 TOKEN_RETRY_S = 5.0
+NAMES_ITS_NODE = range(5, 6)  # the version of ApiVersions in which a client can say whom it expects (KIP-1242)
 
 
 class ConnectionProblem(Enum):
@@ -45,6 +50,7 @@ class ConnectionProblem(Enum):
     UNREADY = "runs, but does not serve clients yet"
     UNVERIFIED = "cannot verify this client now"
     REFUSING = "refuses this client"
+    REPLACED = "is no longer the node that the cluster had there"
 
 
 class NodeUnavailable(Unavailable):
@@ -91,8 +97,10 @@ class Connection:
     It is used by one thread at a time, and closed by its owner. After NodeUnavailable it is closed already.
     """
 
-    def __init__(self, address: str, security: Security, client_id: str, timeout_s: float) -> None:
-        """Connect, learn the server's versions, and log in. Raises NodeUnavailable."""
+    def __init__(
+        self, address: str, security: Security, client_id: str, timeout_s: float, expected: KnownNode | None = None
+    ) -> None:
+        """Connect, learn the server's versions, and log in. Raises NodeUnavailable, also if it is not the `expected` node."""
         host_and_port = split_address(address)
         if host_and_port is None:
             raise InvalidInput(f"{address!r} is not HOST:PORT, such as 127.0.0.1:19092")
@@ -109,7 +117,7 @@ class Connection:
                 if security.uses_tls:
                     with finishing_before_exit():
                         self._socket = security.tls_context().wrap_socket(self._socket, server_hostname=host_and_port[0])
-                self._open(timeout_s)
+                self._open(timeout_s, expected)
         self._used_at = time.monotonic()
 
     @property
@@ -165,7 +173,7 @@ class Connection:
             self._socket.close()
             self._socket = None
 
-    def _open(self, timeout_s: float) -> None:
+    def _open(self, timeout_s: float, expected: KnownNode | None) -> None:
         """Negotiate the API versions with the server, and log in."""
         opening = self.conversation.handshake_requests(_login(self._security))
         request = next(opening)
@@ -183,10 +191,29 @@ class Connection:
             raise NodeUnavailable(
                 self.address, ConnectionProblem.REFUSING, detail, is_guess=isinstance(error, ConnectionError)
             ) from error
+        offered = {api.api_key: range(api.min_version, api.max_version + 1) for api in response.api_keys}
+        # Our nodes can be checked before they get the login. Apache Kafka allows only one request before it.
+        is_checked_first = ApiKey.PERFORM_ACTION in offered and NAMES_ITS_NODE[0] in offered.get(ApiKey.API_VERSIONS, ())
+        if expected is not None and is_checked_first:
+            self.conversation.offered = offered
+            self._require_node(expected, timeout_s)
         self._finish_login(opening, response, timeout_s)
+        if expected is not None and not is_checked_first:
+            self._require_cluster(expected, timeout_s)
         level = self.conversation.feature_levels.get(FEATURE)
         if level is not None and (reason := why_too_old(f"the cluster at {self.address}", level)):
             raise Unsupported(reason)
+
+    def _require_node(self, expected: KnownNode, timeout_s: float) -> None:
+        body = {**OWN_SOFTWARE, "cluster_id": expected.cluster_id, "node_id": expected.id}
+        response = self._exchange(OutgoingRequest(ApiKey.API_VERSIONS, body, NAMES_ITS_NODE), timeout_s, OPENING_BYTES_MAX)
+        if response.error_code:
+            raise NodeUnavailable(self.address, ConnectionProblem.REPLACED)
+
+    def _require_cluster(self, expected: KnownNode, timeout_s: float) -> None:
+        response = self._exchange(BROKERS, timeout_s, RESPONSE_BYTES_MAX)
+        if getattr(response, "cluster_id", None) != expected.cluster_id:
+            raise NodeUnavailable(self.address, ConnectionProblem.REPLACED)
 
     def _finish_login(self, steps: Generator[OutgoingRequest, Struct], response: Struct, timeout_s: float) -> None:
         with finishing_before_exit() if self._security.uses_sasl else contextlib.nullcontext(), suppress(StopIteration):

@@ -13,8 +13,9 @@ from quorumlog.host.readiness import request_readiness
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey, ErrorCode
 
-from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address, split_address
+from .connection import BROKERS, Connection, ConnectionProblem, NodeUnavailable, join_address, split_address
 from .errors import AdminError, Unavailable, WrongLogin
+from .settings.known_nodes import KnownNode
 
 QUORUM = {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
 QUORUM_TIMEOUT_S = 8.0  # longer than a node searches for a leader before it says that there is none
@@ -29,12 +30,14 @@ HEAD_START_S = 0.1  # of an address, before the next one is tried beside it (RFC
 class Contact:
     """The node that a client has reached, and to which it sends the requests that any node can answer.
 
-    `controller` is None if the node cannot or may not name it. `complaint` says why the cluster has no quorum.
+    `controller` is None if the node cannot or may not name it. `complaint` says why the cluster has no quorum. `expected` is the
+    node that each new connection must reach, and None for an address that the user has given.
     """
 
     address: str
     controller: int | None = None
     complaint: str | None = None
+    expected: KnownNode | None = None
 
 
 def examine(connection: Connection) -> Contact:
@@ -45,11 +48,7 @@ def examine(connection: Connection) -> Contact:
     address = connection.address
     conversation = connection.conversation
     has_quorum = conversation.version_of(ApiKey.DESCRIBE_QUORUM) is not None
-    request = (
-        OutgoingRequest(ApiKey.DESCRIBE_QUORUM, QUORUM)
-        if has_quorum
-        else OutgoingRequest(ApiKey.METADATA, {"topics": []}, range(1, 100))
-    )
+    request = OutgoingRequest(ApiKey.DESCRIBE_QUORUM, QUORUM) if has_quorum else BROKERS
     try:
         response = connection.send(request, QUORUM_TIMEOUT_S)
     except NodeUnavailable as error:

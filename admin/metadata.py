@@ -105,7 +105,10 @@ def read_metadata(
     named = None if topics is None else [{"name": name} for name in dict.fromkeys(topics)]
     body = {"topics": named, "allow_auto_topic_creation": False}
     response = checked(transport.send(ApiKey.METADATA, body, node=node, versions=VERSIONS, timeout_s=timeout_s))
-    transport.learn(response.brokers)
+    if node is None:
+        transport.learn_cluster(response)
+    else:
+        transport.learn(response.brokers)
     brokers = [Broker(broker.node_id, join_address(broker.host, broker.port), broker.rack) for broker in response.brokers]
     entries = sorted(response.topics, key=lambda entry: entry.name or "")
     return Metadata(

@@ -5,10 +5,12 @@ scatter -> locate, then send to each node at once      a result or an error for 
 """
 
 import threading
+import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from contextvars import copy_context
+from dataclasses import replace
 from functools import partial
 
 from quorumlog.wire.client.conversation import ALL_VERSIONS, OutgoingRequest
@@ -16,11 +18,12 @@ from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.encoding import Body
 
-from .advertised import BROKERS, REMEDY, AddressCheck, WrongAddress
-from .connection import Connection, ConnectionProblem, NodeUnavailable, join_address
+from .advertised import REMEDY, AddressCheck, WrongAddress
+from .connection import BROKERS, Connection, ConnectionProblem, NodeUnavailable, join_address
 from .contact import Contact, examine, make_contact, unready_reason_at
 from .errors import AdminError, NotFound, PartialFailure, Unavailable, checked, error_in
 from .retry import is_retriable, persist
+from .settings.known_nodes import KnownNode
 from .settings.servers import Servers
 
 __all__ = ["Transport"]
@@ -231,7 +234,7 @@ class Transport:
         asked for its reason.
         """
         self._address_check = AddressCheck(
-            read_brokers=lambda: self.send(ApiKey.METADATA, {"topics": []}, versions=BROKERS.versions),
+            read_brokers=self._read_brokers,
             connect=self._connect,
             notify=notify,
         )
@@ -250,12 +253,12 @@ class Transport:
         """Return the node that gets the requests which any node can answer. Another one is chosen when it fails."""
         contact = self._contact
         if contact is None:
-            contact = self._contact = make_contact(self.servers.known_addresses(), self._examine)
+            contact = self._choose_contact()
         return contact
 
     def known_servers(self) -> Servers:
         """Return servers whose `addresses` are the given ones and those of the known nodes, such as for another program."""
-        return self.servers.at(self.servers.known_addresses())
+        return self.servers.at(self.servers.present_addresses())
 
     def known_nodes(self) -> Collection[int]:
         """Return the ids of the nodes whose addresses are known. A failed node is forgotten until a response names it again."""
@@ -272,15 +275,11 @@ class Transport:
         This is for a caller that gets only errors from the current one. A user who may not describe the quorum sees no other sign
         of a lost quorum.
         """
-        addresses = self.servers.known_addresses()
-        present = self.contact().address
-        after = addresses.index(present) + 1 if present in addresses else 0
-        self._contact = make_contact(addresses[after:] + addresses[:after], self._examine)
+        self._choose_contact(last=self.contact().address)
 
     def learn_addresses(self, addresses: Mapping[int, str]) -> None:
         """Keep the addresses of brokers, by id."""
         self._addresses.update(addresses)
-        self.servers.nodes.update(addresses)
 
     def pin_addresses(self, addresses: Mapping[int, str]) -> None:
         """Reach these brokers at these addresses, by id, whichever they advertise."""
@@ -289,6 +288,12 @@ class Transport:
     def learn(self, brokers: Iterable[Struct]) -> None:
         """Keep the addresses of the brokers that a response names."""
         self.learn_addresses({broker.node_id: join_address(broker.host, broker.port) for broker in brokers})
+
+    def learn_cluster(self, metadata: Struct) -> None:
+        """Keep the brokers of a response to Metadata, also for later clients. It must come from the contact, which is checked."""
+        addresses = {broker.node_id: join_address(broker.host, broker.port) for broker in metadata.brokers}
+        self.learn_addresses(addresses)
+        self.servers.nodes.replace(getattr(metadata, "cluster_id", None), addresses, time.monotonic())
 
     def responds(self, address: str, timeout_s: float) -> bool:
         """Return whether a node accepts this client at the address now."""
@@ -310,20 +315,39 @@ class Transport:
             raise Unavailable(contact.complaint)
         is_first = not self._had_contact
         self._had_contact = True
-        if is_first and self._address_check is not None and contact.complaint is None:
-            self._address_check.start(contact.address)
+        if is_first and contact.complaint is None:
+            if self._address_check is not None:
+                self._address_check.start(contact.address)
+            if not self.servers.nodes.all():  # the given node may be dead at the first request that names others
+                with suppress(AdminError):  # the caller's own request reports it
+                    self._read_brokers()
         return contact
 
-    def _examine(self, address: str) -> Contact:
+    def _choose_contact(self, last: str | None = None) -> Contact:
+        """Make contact at one of the known addresses, beginning after `last`."""
+        known = self.servers.known_addresses()
+        addresses = list(known)
+        first = addresses.index(last) + 1 if last in known else 0
+        chosen = make_contact(addresses[first:] + addresses[:first], lambda address: self._examine(address, known[address]))
+        contact = self._contact = replace(chosen, expected=known[chosen.address])
+        return contact
+
+    def _read_brokers(self) -> Struct:
+        """Request the list of brokers from the contact, keep their addresses, and return the response."""
+        response = self.send(BROKERS.api, BROKERS.body, versions=BROKERS.versions)
+        self.learn_cluster(response)
+        return response
+
+    def _examine(self, address: str, expected: KnownNode | None) -> Contact:
         try:
-            with self._connection(address) as connection:
+            with self._connection(address, expected) as connection:
                 try:
                     return examine(connection)
                 except NodeUnavailable as error:
                     if error.finding is not ConnectionProblem.REFUSING and not isinstance(error.__cause__, ConnectionError):
                         raise
             # A node without a quorum closes all its connections now and then. One that wants a login closes the next one, too.
-            with closing(self._connect(address)) as connection:
+            with closing(self._connect(address, expected)) as connection:
                 return examine(connection)
         except NodeUnavailable as error:
             if error.is_port_closed and (reason := self.unready_reason(address)):
@@ -332,16 +356,14 @@ class Transport:
 
     def _controller(self) -> Node:
         """Return the controller of a cluster without a metadata quorum (ZooKeeper), or None while it has none."""
-        response = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100))
-        self.learn(response.brokers)
+        response = self._read_brokers()
         return next((broker.node_id for broker in response.brokers if broker.node_id == response.controller_id), None)
 
     def _address_of(self, node: int) -> str:
         address = self._pinned_addresses.get(node) or self._addresses.get(node)
         if address is not None:
             return address
-        brokers = self.send(ApiKey.METADATA, {"topics": []}, versions=range(1, 100)).brokers
-        self.learn(brokers)
+        brokers = self._read_brokers().brokers
         for broker in brokers:
             if broker.node_id == node:
                 return join_address(broker.host, broker.port)
@@ -353,9 +375,13 @@ class Transport:
         """Lend a connection to a node, or to the contact. If the node is unavailable, forget its address."""
         if node is not None and self._address_check is not None:
             self._address_check.require_any()
-        address = self._healthy_contact().address if node is None else self._address_of(node)
+        if node is None:
+            contact = self._healthy_contact()
+            address, expected = contact.address, contact.expected
+        else:
+            address, expected = self._address_of(node), None
         try:
-            with self._connection(address) as connection:
+            with self._connection(address, expected) as connection:
                 yield connection
         except NodeUnavailable as error:
             is_unproven = address not in self._reached and address not in self.servers.addresses.split(",")
@@ -368,9 +394,9 @@ class Transport:
             raise
 
     @contextmanager
-    def _connection(self, address: str) -> Iterator[Connection]:
+    def _connection(self, address: str, expected: KnownNode | None) -> Iterator[Connection]:
         """Lend an idle or a new connection to an address, and return it to the pool afterwards if it is still usable."""
-        connection = self._take(address) or self._connect(address)
+        connection = self._take(address) or self._connect(address, expected)
         self._reached.add(address)
         try:
             yield connection
@@ -381,8 +407,8 @@ class Transport:
                 else:
                     connection.close()
 
-    def _connect(self, address: str) -> Connection:
-        return Connection(address, self.servers.security, self._client_id, CONNECT_TIMEOUT_S)
+    def _connect(self, address: str, expected: KnownNode | None = None) -> Connection:
+        return Connection(address, self.servers.security, self._client_id, CONNECT_TIMEOUT_S, expected)
 
     def _take(self, address: str) -> Connection | None:
         """Take a usable idle connection from the pool, or return None."""

@@ -10,8 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from quorumlog.admin import AdminError
-from quorumlog.admin.advertised import BROKERS
-from quorumlog.admin.connection import Connection, ConnectionProblem, NodeUnavailable
+from quorumlog.admin.connection import BROKERS, Connection, ConnectionProblem, NodeUnavailable
 from quorumlog.admin.settings.servers import Security
 from quorumlog.admin.transport import in_parallel
 from quorumlog.local.layout import DEFAULT_BASE_PORT, DEFAULT_NODE_COUNT, HOST, is_free, write_atomic

@@ -33,23 +33,39 @@ UNREACHABLE = {
 }
 
 
+class _LearnedBootstrap(str):
+    """A value of `bootstrap.servers` with learned addresses. It remembers the user's own value, and whose nodes were added."""
+
+    given: str
+    cluster_id: str | None
+
+
 def settings_for(servers: Servers, client_id: str) -> dict[str, Any]:
     """Return the librdkafka settings for the cluster's addresses and for authentication."""
-    addresses = ",".join(servers.known_addresses())
+    addresses = ",".join(servers.present_addresses())
     return {"bootstrap.servers": addresses, "client.id": client_id, **librdkafka_settings(servers.security)}
 
 
 def with_known_nodes(settings: Mapping[str, Any], client: AdminClient | Consumer) -> dict[str, Any]:
-    """Return a program's librdkafka settings for later clients, with the addresses of all nodes that a connected client knows.
+    """Return a program's librdkafka settings for later clients, with the addresses of the nodes that are in service now.
 
-    The given nodes may be down by then. If the cluster does not respond now, the addresses stay as they are.
+    The given nodes may be down by then. The addresses that an earlier call has added are replaced, because another cluster may
+    get them. If the cluster does not respond now, they stay.
     """
     name = next((name for name in BOOTSTRAP if name in settings), BOOTSTRAP[0])
-    addresses = as_text(settings.get(name, "")).split(",")
-    with contextlib.suppress(KafkaException):
-        nodes = client.list_topics(timeout=NODES_TIMEOUT_S).brokers.values()
-        addresses += [join_address(node.host, node.port) for node in nodes if node.host]
-    return {**settings, name: ",".join(dict.fromkeys(addresses))}
+    try:
+        metadata = client.list_topics(timeout=NODES_TIMEOUT_S)
+    except KafkaException:
+        return dict(settings)
+    earlier = settings.get(name, "")
+    given = earlier.given if isinstance(earlier, _LearnedBootstrap) else as_text(earlier)
+    if isinstance(earlier, _LearnedBootstrap) and earlier.cluster_id != metadata.cluster_id:
+        return {**settings, name: given}  # only the given addresses can say which cluster is meant
+    addresses = [join_address(node.host, node.port) for node in metadata.brokers.values() if node.host]
+    bootstrap = _LearnedBootstrap(",".join(dict.fromkeys([*given.split(","), *addresses])))
+    bootstrap.given = given
+    bootstrap.cluster_id = metadata.cluster_id
+    return {**settings, name: bootstrap}
 
 
 def producer(servers: Servers, settings: Mapping[str, Any], needed: Mapping[str, Any] | None = None) -> Producer:

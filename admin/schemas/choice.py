@@ -22,6 +22,7 @@ from quorumlog.admin.configs import Kind, state_in
 from quorumlog.admin.connection import Connection, NodeUnavailable, join_address, split_address
 from quorumlog.admin.errors import Unavailable, WrongLogin
 from quorumlog.admin.schemas.registry import PROBE_TIMEOUT_S, Registry, Unreachable
+from quorumlog.admin.settings.known_nodes import KnownNode
 from quorumlog.admin.settings.oauth import ProviderUnavailable, TokenError
 from quorumlog.admin.settings.servers import LOOPBACK, OAUTHBEARER, Servers, token_source
 from quorumlog.wire.client.conversation import OutgoingRequest
@@ -102,9 +103,9 @@ def _advertisements(servers: Servers) -> Iterator[Advertisement]:
     """
     incarnation = ""
     problems = []
-    for address in servers.known_addresses():
+    for address, expected in servers.known_addresses().items():
         try:
-            advertisement = _ask_node(address, servers)
+            advertisement = _ask_node(address, expected, servers)
         except NotNamed:
             raise
         except (NodeUnavailable, Unreachable) as error:
@@ -119,9 +120,9 @@ def _advertisements(servers: Servers) -> Iterator[Advertisement]:
         raise Unreachable(f"no node names its schema registry (see --registry): {'; '.join(problems)}")
 
 
-def _ask_node(address: str, servers: Servers) -> Advertisement:
+def _ask_node(address: str, expected: KnownNode | None, servers: Servers) -> Advertisement:
     """Request the registry that the node at a Kafka address advertises. No permission is needed. Raises AdminError."""
-    with closing(Connection(address, servers.security, "quorumlog-admin", PROBE_TIMEOUT_S)) as connection:
+    with closing(Connection(address, servers.security, "quorumlog-admin", PROBE_TIMEOUT_S, expected)) as connection:
         found = connection.send(FIND_REGISTRY, PROBE_TIMEOUT_S)
         if found.error_code:
             raise NotNamed("the cluster has no schema registry of its own; name one with --registry")

@@ -14,6 +14,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
+from quorumlog.admin.settings.known_nodes import KnownNode, KnownNodes
 from quorumlog.admin.settings.oauth import BearerToken, GivenTokens, TokenSource
 from quorumlog.admin.settings.properties import PropertyError, as_text, parse_login, without_password
 from quorumlog.host.properties import LOGIN
@@ -130,8 +131,8 @@ OPEN = Security()
 class Servers:
     """The addresses of some nodes of a cluster, with the settings to connect to them. `str` shows only the addresses.
 
-    Each `Admin` adds the nodes that it learns of to `nodes`, which copies with other settings share. So a client that is created
-    after the first contact does not depend on the given addresses.
+    Each `Admin` keeps `nodes` up to date, which copies with other settings share. So a client that is created after the first
+    contact does not depend on the given addresses.
     """
 
     addresses: str  # HOST:PORT, separated by commas
@@ -139,18 +140,25 @@ class Servers:
     registry: str = ""  # URLs of the schema registry, separated by commas; empty: that of the nodes
     registry_login: str = field(default="", repr=False)  # USER:PASSWORD for these
     tuning: tuple[tuple[str, str], ...] = field(default=(), repr=False)  # further settings of librdkafka
-    nodes: dict[int, str] = field(default_factory=dict, repr=False, compare=False)  # the last advertised address, by node id
+    nodes: KnownNodes = field(default_factory=KnownNodes, repr=False, compare=False)
 
     def __str__(self) -> str:
         return self.addresses
 
-    def known_addresses(self) -> list[str]:
-        """Return the addresses that a new client can try: the given ones, and then those of the other known nodes."""
-        return list(dict.fromkeys([*map(str.strip, self.addresses.split(",")), *self.nodes.copy().values()]))
+    def known_addresses(self) -> dict[str, KnownNode | None]:
+        """Return the addresses that a new client can try: the given ones, and then the others with the node to expect there."""
+        known: dict[str, KnownNode | None] = dict.fromkeys(map(str.strip, self.addresses.split(",")))
+        for node in self.nodes.all():
+            known.setdefault(node.address, node)
+        return known
+
+    def present_addresses(self) -> list[str]:
+        """Return the given addresses and those of the nodes in service, for a client that cannot check whom it has reached."""
+        return [address for address, node in self.known_addresses().items() if node is None or node.absent_since_s is None]
 
     def at(self, addresses: Iterable[str]) -> Servers:
         """Return a copy with the same settings that knows only these addresses."""
-        return replace(self, addresses=",".join(addresses), nodes={})
+        return replace(self, addresses=",".join(addresses), nodes=KnownNodes())
 
 
 def relevant(given: Mapping[str, str]) -> dict[str, str]:

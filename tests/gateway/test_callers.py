@@ -206,7 +206,7 @@ def test_a_refused_token_stops_working_within_seconds_and_the_other_tokens_of_it
 
 
 def test_a_new_token_is_verified_also_if_the_configured_node_is_down(gateway, logins):
-    call(gateway, basic("bob")).caller.admin.transport.learn_addresses({2: "second", 3: "third"})
+    call(gateway, basic("bob")).caller.admin.servers.nodes.replace("ours", {2: "second", 3: "third"}, now_s=0)
     logins.running = {"third"}
     assert call(gateway, bearer(logins, "ann")).caller.user == "ann"
 

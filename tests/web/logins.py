@@ -33,7 +33,7 @@ class FakeLogins:
         self.users_of_tokens: dict[str, str] = {}
         self.running = {NOWHERE}  # the addresses of the nodes that respond
         self.count = 0
-        WITH_LOGINS.nodes.clear()
+        monkeypatch.setattr(WITH_LOGINS.nodes, "_nodes", ())
         self.meanwhile: Callable[[], None] = lambda: None  # runs during each login
         real_contact = Transport.contact
 

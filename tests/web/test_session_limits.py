@@ -85,7 +85,7 @@ def test_a_session_ends_soon_after_its_password_changes_and_stays_ended(console,
 
 def test_a_session_outlasts_an_outage_but_not_a_refusal_by_another_node(console, logins):
     viewer = console.find(token := console.log_in("ann", PASSWORD))
-    viewer.admin.transport.learn_addresses({2: "second"})
+    viewer.admin.servers.nodes.replace("ours", {2: "second"}, now_s=0)
     logins.running.clear()
     logins.time.sleep(VERIFIED_S + 1)
     console.find(token)

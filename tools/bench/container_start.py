@@ -16,8 +16,7 @@ from pathlib import Path
 import click
 
 from quorumlog.admin import AdminError, Security
-from quorumlog.admin.advertised import BROKERS
-from quorumlog.admin.connection import Connection
+from quorumlog.admin.connection import BROKERS, Connection
 from quorumlog.local.layout import ReservedPorts
 from tests.clients import cache
 from tests.compose.stack import IMAGE, build_image, run
