@@ -1,10 +1,15 @@
-"""Exports records as JSON lines that `quorumlog produce --input json` reads, or as CSV for a spreadsheet."""
+"""Exports records as JSON lines that `quorumlog produce --input json` reads, or as CSV for a spreadsheet.
+
+A spreadsheet respects a quotation mark only at the start of a cell. So CSV must have the separator that the spreadsheet expects:
+otherwise it would split a value such as `a;=1+1`, and compute the second part.
+"""
 
 import base64
 import csv
 import io
 import json
 from collections.abc import Iterable, Sequence
+from typing import Literal
 
 from confluent_kafka import Message
 
@@ -15,6 +20,7 @@ from .headers import headers_of
 from .lines import record_fields
 from .shown import time_of
 
+Separator = Literal[",", ";"]
 COLUMNS = ("partition", "offset", "time", "key", "key_form", "value", "value_form", "headers")
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"  # without it, Excel does not read UTF-8
 
@@ -24,17 +30,17 @@ def json_lines(messages: Iterable[Message]) -> bytes:
     return "".join(f"{json.dumps(record_fields(message), ensure_ascii=False)}\n" for message in messages).encode()
 
 
-def csv_head() -> bytes:
+def csv_head(separator: Separator = ",") -> bytes:
     """Return the beginning of a CSV export: a byte order mark and the header row."""
-    return BYTE_ORDER_MARK + _csv([COLUMNS])
+    return BYTE_ORDER_MARK + _csv([COLUMNS], separator)
 
 
-def csv_rows(messages: Iterable[Message], decoder: LenientDecoder) -> bytes:
+def csv_rows(messages: Iterable[Message], decoder: LenientDecoder, separator: Separator = ",") -> bytes:
     """Format records as CSV rows, with keys and values decoded by the registry. Raises UnreadableHeaders.
 
     The columns `key_form` and `value_form` are text, base64 or null.
     """
-    return _csv(_row(message, decoder) for message in messages)
+    return _csv((_row(message, decoder) for message in messages), separator)
 
 
 def _row(message: Message, decoder: LenientDecoder) -> Sequence[object]:
@@ -56,6 +62,6 @@ def _text(text: str) -> str:
     return text if not text or text[0].isalpha() or text[0] in "{[" else f"'{text}"
 
 
-def _csv(rows: Iterable[Sequence[object]]) -> bytes:
-    csv.writer(output := io.StringIO(), quoting=csv.QUOTE_ALL).writerows(rows)
+def _csv(rows: Iterable[Sequence[object]], separator: Separator) -> bytes:
+    csv.writer(output := io.StringIO(), delimiter=separator, quoting=csv.QUOTE_ALL).writerows(rows)
     return output.getvalue().encode()

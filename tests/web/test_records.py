@@ -209,6 +209,14 @@ def test_a_csv_export_escapes_formulas_and_large_numbers(api, cluster):
     assert [(row["value"], row["value_form"]) for row in rows] == expected
 
 
+@pytest.mark.parametrize("separator", [",", ";"])
+def test_a_csv_export_is_exact_and_has_no_formula_for_a_spreadsheet_with_its_separator(api, cluster, separator):
+    values = ["a;=1+1", "a,=1+1", "a\n=1+1", 'a";=1', "Tor 7;-5% Rabatt", "[\n\t-1\n]"]
+    content = export(api, filled(cluster, [{"key": one, "value": one} for one in values]), format="csv", separator=separator)
+    rows = list(csv.DictReader(io.StringIO(content.decode("utf-8-sig"), newline=""), delimiter=separator))
+    assert [(row["key"], row["value"]) for row in rows] == [(one, one) for one in values]
+
+
 def test_a_record_is_produced(api, cluster):
     topic = cluster.create_topic(partitions=2, configs={"max.message.bytes": 1000})
     record = {"topic": topic, "partition": 1, "key": "ff 00", "key_form": "hex", "headers": [{"name": "a", "value": None}]}

@@ -8,7 +8,7 @@ from fastapi import APIRouter, Query
 from starlette.responses import StreamingResponse
 
 from quorumlog.admin import AdminError
-from quorumlog.admin.records.exporting import csv_head, csv_rows, json_lines
+from quorumlog.admin.records.exporting import Separator, csv_head, csv_rows, json_lines
 from quorumlog.admin.records.searching import Search
 from quorumlog.web.console.api.common import Viewing, changes_nothing, streamed_bytes
 
@@ -23,9 +23,11 @@ class ExportRequest(Previewed):
     """A request to download records as JSON lines or CSV.
 
     JSON lines have the stored bytes. CSV is decoded, and has an apostrophe before a cell that a spreadsheet would compute.
+    `separator` must be the one that the spreadsheet expects, which is the semicolon where numbers have a decimal comma.
     """
 
     format: Literal["jsonl", "csv"] = "jsonl"
+    separator: Separator = ","
 
 
 @router.post("/records/export", response_class=StreamingResponse)
@@ -44,14 +46,14 @@ def export_records(viewer: Viewing, request: Annotated[ExportRequest, Query()]) 
     accepts = request.accepts(decoder)
 
     def chunks() -> Generator[bytes]:
-        buffer = bytearray(csv_head() if is_csv else b"")
+        buffer = bytearray(csv_head(request.separator) if is_csv else b"")
         last_s = time.monotonic()
         has_begun = False
         try:
             with gapless_reader_of(viewer, request.topic) as reader:
                 search = Search(reader, wanted, accepts, lambda message: message)
                 for matches in all_matches(search, decoder, is_filtered=accepts is not None):
-                    buffer += csv_rows(matches, decoder) if is_csv else json_lines(matches)
+                    buffer += csv_rows(matches, decoder, request.separator) if is_csv else json_lines(matches)
                     if len(buffer) >= CHUNK_BYTES or time.monotonic() - last_s >= CHUNK_S:
                         yield bytes(buffer)
                         buffer = bytearray()

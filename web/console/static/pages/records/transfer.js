@@ -13,6 +13,13 @@ const HINTS = {
   jsonl: "The stored bytes, as quorumlog produce --input json reads them.",
   csv: "Decoded, for a spreadsheet. An apostrophe stands before a cell that it would take for a formula or a number.",
 };
+const SEPARATORS = [[",", "Comma"], [";", "Semicolon"]];
+
+/** The separator that a spreadsheet in the browser's region expects. With another one, it would split values into formulas. */
+function localSeparator() {
+  const hasDecimalComma = (1.5).toLocaleString(navigator.language, { numberingSystem: "latn" }).includes(",");
+  return hasDecimalComma || ["CH", "LI"].includes(new Intl.Locale(navigator.language).region) ? ";" : ",";
+}
 
 const isFiltered = (params) => ["search", "tail"].includes(params.tab) && hasFilter(params);
 
@@ -60,11 +67,16 @@ export function Export(props) {
   const form = (bind, { format }) => html`
     ${rangeFields(props, bind)}
     <${Field} label="Format" type="select" options=${FORMATS} hint=${HINTS[format]} ...${bind("format")} />
+    ${format === "csv" &&
+    html`<${Field} label="Separator" type="select" options=${SEPARATORS} ...${bind("separator")}
+      hint="The one that your spreadsheet uses when it saves CSV." />`}
   `;
-  const run = ({ format, ...values }, found) =>
-    download("records/export", { ...rangeOf(props.params, values), ...pinned(found), format }, `${props.params.topic}.${format}`);
+  const run = ({ format, separator, ...values }, found) => {
+    const body = { ...rangeOf(props.params, values), ...pinned(found), format, separator };
+    return download("records/export", body, `${props.params.topic}.${format}`);
+  };
   return html`<${Action} harmless wide label="Export" title=${`Export records of ${props.params.topic}`} confirm="Download"
-    initial=${{ ...initialOf(props.params), format: "jsonl" }} form=${form} shown=${counted} run=${run}
+    initial=${{ ...initialOf(props.params), format: "jsonl", separator: localSeparator() }} form=${form} shown=${counted} run=${run}
     preview=${(values) => send("POST", "records/count", rangeOf(props.params, values))}
     needs="topic:read" done="The export is complete" />`;
 }
