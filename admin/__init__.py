@@ -17,6 +17,7 @@ from quorumlog.wire.ids import TopicPartition
 from .client import Admin
 from .errors import AdminError, InvalidInput, NotFound, PartialFailure, Refused, Unavailable, Unsupported, partly
 from .observer import Observer
+from .pins import Changed
 from .settings.oauth import GivenTokens, TokenSource
 from .settings.servers import Security, Servers
 
@@ -24,6 +25,7 @@ __all__ = [
     "Admin",
     "AdminError",
     "ApiKey",
+    "Changed",
     "ErrorCode",
     "GivenTokens",
     "InvalidInput",

@@ -6,7 +6,7 @@ import math
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import batched, islice
 from typing import Any
 
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_CANCEL, ID_BYTES_MAX, OFFSET_ID, REQUEST_HEADERS
@@ -145,21 +145,32 @@ class Delays:
             self._check_enabled(topic)
         for number in () if validate_only else sorted({record.partition for record in waiting}):
             self._send_cancellations(TopicPartition(topic, number), [_encoded(record_id)])
+        return self._outcome(topic, waiting)
+
+    def cancel_all(self, topic: str, ends: Mapping[TopicPartition, int] | None = None) -> Cancellation:
+        """Cancel the records that wait in a topic, except those of open transactions. It needs the permissions of `cancel`.
+
+        With `ends`, only the records that were produced below these offsets are cancelled.
+        """
+        waiting: list[DelayedRecord] = []
+        for count in self.counts(topic):
+            if count.waiting:
+                self._check_enabled(topic)
+                partition = TopicPartition(topic, count.partition)
+                end = math.inf if ends is None else ends.get(partition, 0)
+                records = [record for record in self._records(topic, count.partition, None) if record.offset < end]
+                for batch in batched(records, CANCELLATIONS_MAX, strict=False):
+                    self._send_cancellations(partition, [_encoded(f"{OFFSET_ID}{record.offset}") for record in batch])
+                waiting += records
+        return self._outcome(topic, waiting)
+
+    def _outcome(self, topic: str, waiting: Sequence[DelayedRecord]) -> Cancellation:
+        """Return the result for records whose cancellations have just been sent."""
         now_ms = {count.partition: count.now_ms for count in self.counts(topic)} if waiting else {}
         return Cancellation(
             cancelled=[record for record in waiting if record.due_ms > now_ms[record.partition]],
             too_late=[record for record in waiting if record.due_ms <= now_ms[record.partition]],
         )
-
-    def cancel_all(self, topic: str) -> None:
-        """Cancel the records that wait in a topic, except those of open transactions. It needs the permissions of `cancel`."""
-        for count in self.counts(topic):
-            if count.waiting:
-                self._check_enabled(topic)
-                records = self._records(topic, count.partition, None)
-                names = [_encoded(f"{OFFSET_ID}{record.offset}") for record in records]
-                for start in range(0, len(names), CANCELLATIONS_MAX):
-                    self._send_cancellations(TopicPartition(topic, count.partition), names[start : start + CANCELLATIONS_MAX])
 
     def _check_enabled(self, topic: str) -> None:
         if not self.are_enabled(topic):

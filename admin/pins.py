@@ -12,7 +12,7 @@ from uuid import UUID
 
 from quorumlog.wire.ids import NO_TOPIC_ID
 
-from .errors import AdminError
+from .errors import AdminError, NotFound
 from .metadata import Metadata, Topic, read_metadata
 from .transport import Transport
 
@@ -22,6 +22,10 @@ class Changed(AdminError):
 
     def __init__(self, pin: Pin) -> None:
         super().__init__(f"{pin.change} meanwhile, so it was left as it is")
+
+
+class TopicReplaced(Changed, NotFound):
+    """The topic for which a call of `Admin` began is gone, and another one has its name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +68,7 @@ class TopicPins:
     def replaced_in(self, metadata: Metadata) -> dict[str, Changed]:
         """Pin the new topics of this metadata, and return an error for each that has another id there."""
         present = {name: topic_pin(topic) for name, topic in metadata.topics.items() if topic.id != NO_TOPIC_ID}
-        return {name: Changed(pin) for name, pin in present.items() if self._pins.setdefault(name, pin) != pin}
+        return {name: TopicReplaced(pin) for name, pin in present.items() if self._pins.setdefault(name, pin) != pin}
 
     def id_of(self, name: str) -> UUID | None:
         return UUID(self._pins[name].state) if name in self._pins else None

@@ -15,6 +15,7 @@ from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.ids import TopicPartition
 
 from .configs import Configs, Kind, Resource, values_of
+from .consent import require_consent
 from .delays import Delays
 from .errors import InvalidInput, NotFound, Refused, Unavailable, Unsupported, if_permitted
 from .features import Features
@@ -178,17 +179,10 @@ class Queues:
 
     def pending(self, name: str) -> int:
         """Count the jobs that wait, back off or are delayed, which are those that `purge` would discard."""
-
-        def attempt() -> int:
-            queue = self.describe(name)
-            if queue.waiting is None:
-                raise Unavailable(f"the jobs of queue {name!r} cannot be counted, because a leader does not respond")
-            return queue.waiting + queue.backing_off
-
         # A job that becomes due between the two requests is counted twice, and not missed.
         self._settings(name)
         delayed = sum(count.waiting for count in self._delays.counts(name))
-        return delayed + self._transport.persist(attempt)
+        return delayed + self._count_due(name)
 
     def pause(self, name: str) -> None:
         """Stop giving jobs to the workers. Running jobs continue, and producers can add jobs."""
@@ -207,27 +201,43 @@ class Queues:
         return {partition: end for partition, (_, end) in watermarks.items()}
 
     def purge(self, name: str, ends: Mapping[TopicPartition, int] | None = None) -> int:
-        """Discard the jobs that wait, back off or are delayed, and return their number at the start of the call.
+        """Discard the jobs that wait, back off or are delayed, and return their number.
 
         Workers may be running. Their current jobs stay, and so do dead-letter records and the jobs from an open transaction on.
-        With the `ends` of a preview, the jobs that were appended since then stay, too.
+        With the `ends` of a preview, the jobs that were sent or became due since then stay, too. The number can be off by the
+        jobs that arrive or start during the call.
         """
-        count = self.pending(name)
+        self._settings(name)
         self._check_quorumlog("purges of queues")
-        self._delays.cancel_all(name)  # first, because a job that becomes due meanwhile is appended to the log
-        for partition, end in (ends or self.ends(name)).items():
+        # First, because a job that becomes due meanwhile is appended to the log.
+        cancelled = self._delays.cancel_all(name, ends).cancelled
+        due = self._count_due(name)
+        for partition, end in (self.ends(name) if ends is None else ends).items():
             self._shares.purge(name, partition, end)
-        return count
+        kept = 0 if ends is None else self._count_due(name)
+        return len(cancelled) + max(0, due - kept)
 
-    def refuse_deletion_of_group(self, group: str) -> None:
-        """Raise InvalidInput if the group is that of a queue, whose finished and discarded jobs would then run again."""
+    def refuse_deletion_of_group(self, group: str, *, allows_loss: bool = False) -> None:
+        """Raise InvalidInput if the group is that of a queue, whose finished and discarded jobs would run again without it.
+
+        Call it before the group, or its position in the topic of its name, is deleted. If the user may not read whether it is a
+        queue, ConsentNeeded is raised unless `allows_loss` is set.
+        """
         description = self._groups.find(group)
         if description is None or description.type != SHARE:
             return
+        if if_permitted(lambda: self._topics.find(group) is None):
+            return
         settings = if_permitted(lambda: values_of(self._configs.describe(Resource.group(group))))
-        if settings and is_queue(settings) and self._topics.find(group):
+        if settings is None:
+            doubt = (
+                f"group {group!r} may belong to a queue, whose finished jobs would run again; "
+                "to check that, the user needs DESCRIBE_CONFIGS on the group"
+            )
+            require_consent([doubt], is_given=allows_loss)
+        elif is_queue(settings):
             raise InvalidInput(
-                f"group {group!r} belongs to a queue, whose finished jobs would run again without it; "
+                f"group {group!r} belongs to a queue, whose finished jobs would run again without its offsets; "
                 f"`quorumlog queues delete {group}` deletes the whole queue"
             )
 
@@ -254,6 +264,17 @@ class Queues:
         for topic in topics:
             self._topics.delete(topic)
         self._configs.alter(resource, dict.fromkeys(self._configs.describe(resource)))
+
+    def _count_due(self, name: str) -> int:
+        """Count the jobs that wait or back off, with retries while a leader does not respond."""
+
+        def attempt() -> int:
+            queue = self.describe(name)
+            if queue.waiting is None:
+                raise Unavailable(f"the jobs of queue {name!r} cannot be counted, because a leader does not respond")
+            return queue.waiting + queue.backing_off
+
+        return self._transport.persist(attempt)
 
     def _check_quorumlog(self, subject: str) -> None:
         if not self._features.is_quorumlog():

@@ -17,7 +17,7 @@ from .settings.properties import as_text
 from .suggest import refuse_unknown, unknown
 from .transport import Node, Transport
 
-__all__ = ["Head", "Shape", "Topics", "Watermarks"]
+__all__ = ["Head", "OffsetCount", "Shape", "Topics", "Watermarks"]
 
 LATEST, EARLIEST = -1, -2  # in place of a timestamp
 CLUSTER_DEFAULT = -1
@@ -38,6 +38,14 @@ class Watermarks(NamedTuple):
 
     start: int
     end: int
+
+
+class OffsetCount(NamedTuple):
+    """The number of offsets in the partitions of `logs`. The `uncounted` partitions have no leader that responds."""
+
+    offsets: int
+    logs: dict[TopicPartition, Watermarks]
+    uncounted: list[TopicPartition]
 
 
 class Head(NamedTuple):
@@ -203,10 +211,16 @@ class Topics:
     def record_count(self, topic: Topic, numbers: Iterable[int] = (), before: int | None = None) -> int:
         """Count the offsets in these partitions, or in all, optionally only those below `before`.
 
-        Partitions without a leader are left out.
+        Partitions without a leader that responds are left out; `count_offsets` names them.
         """
-        logs, _ = partly(lambda: self.watermarks(topic.leaders().keys() & set(topic.places(numbers))))
-        return sum(max(0, (end if before is None else min(before, end)) - start) for start, end in logs.values())
+        return self.count_offsets(topic, numbers, before).offsets
+
+    def count_offsets(self, topic: Topic, numbers: Iterable[int] = (), before: int | None = None) -> OffsetCount:
+        """Count as `record_count` does, and also return which partitions were counted up to where."""
+        partitions = topic.places(numbers)
+        logs, _ = partly(lambda: self.watermarks(topic.leaders().keys() & set(partitions)))
+        offsets = sum(max(0, (end if before is None else min(before, end)) - start) for start, end in logs.values())
+        return OffsetCount(offsets, logs, [partition for partition in partitions if partition not in logs])
 
     def delete_records(self, before: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
         """Delete the records before an offset of each partition, or all with LATEST. Returns the new first offsets."""

@@ -73,6 +73,8 @@ class Users:
                 raise InvalidInput(
                     f"a credential cannot have {iterations} iterations; allowed are {ITERATIONS} to {ITERATIONS_MAX}"
                 )
+        if passwords:
+            self._refuse_new_principal(name)
         upsertions = [
             _credential(name, password, mechanism, iterations) for mechanism, (password, iterations) in passwords.items()
         ]
@@ -80,8 +82,7 @@ class Users:
 
     def check_create(self, name: str, *, replace: bool = False) -> list[str]:
         """Check that `create` would accept this name, and return the user's present mechanisms. Nothing is changed."""
-        if not replace and (name == "*" or name.startswith("User:")):
-            raise InvalidInput(f"a user cannot be named {name!r}: in an ACL, * means everybody, and User: precedes the name")
+        self._refuse_new_principal(name)
         existing = self.all().get(name, [])
         if existing and not replace:
             raise InvalidInput(f"the user {name!r} exists already; --replace changes its password")
@@ -96,6 +97,11 @@ class Users:
             raise NotFound(unknown("user", name, users))
         if not validate_only:
             self._alter(name, users[name], [])
+
+    def _refuse_new_principal(self, name: str) -> None:
+        """Raise InvalidInput for a name that ACLs would read as something else, unless such a user exists already."""
+        if (name == "*" or name.startswith("User:")) and name not in self.all():
+            raise InvalidInput(f"a user cannot be named {name!r}: in an ACL, * means everybody, and User: precedes the name")
 
     def _alter(self, name: str, deleted: list[str], upsertions: list[Body]) -> None:
         """Delete and set the credentials of one user, in one request if the server allows it.

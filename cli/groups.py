@@ -25,6 +25,7 @@ from quorumlog.cli.names import GroupArgument, topic_names
 from quorumlog.cli.options import (
     Target,
     admin_option,
+    allow_loss_option,
     click_type_from,
     confirm,
     confirm_action,
@@ -43,6 +44,7 @@ PARTITION_COLUMNS = ("topic", "partition", "committed", "log_end", "lag", "membe
 SHARE_COLUMNS = ("topic", "partition", "start", "lag", "in_flight", "oldest_lock", "waiting", "failed", "expired")
 MEMBER_COLUMNS = ("member", "instance", "client", "host", "assigned")
 
+unknown_queue_option = allow_loss_option("Continue although you may not read whether the share group is that of a queue.")
 target_option = click.option(
     "--topic",
     "targets",
@@ -208,7 +210,7 @@ def reset(
     is_asked = bool(new_offsets) and not dry_run and will_ask(yes=execute)
     if is_asked:
         show()
-        confirm(f"Reset the offsets of group {group!r}?", yes=False, pin=partial(previews.of_groups, admin, [group]))
+        confirm(f"Reset the offsets of group {group!r}?", yes=False, pin=partial(previews.of_offsets, admin, group, partitions))
     execute = is_asked or (execute and not dry_run)
     if execute and new_offsets:
         set_offsets(admin, group, new_offsets, is_share=is_share)
@@ -231,10 +233,13 @@ def reset(
     metavar="AGE",
     help="Instead of GROUP, all groups that have had no member and no commit for this time, such as 90d. Share groups stay.",
 )
+@unknown_queue_option
 @removal_options
 @admin_option
 @output_option
-def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool, admin: Admin, output: str) -> None:
+def delete(
+    names: tuple[str, ...], idle_ms: int | None, allows_loss: bool, dry_run: bool, yes: bool, admin: Admin, output: str
+) -> None:
     """Delete groups and their committed offsets. The groups must not have members.
 
     With --idle, a script needs --yes. A group stays if a member joins it, or if it commits, while the command runs.
@@ -251,7 +256,7 @@ def delete(names: tuple[str, ...], idle_ms: int | None, dry_run: bool, yes: bool
         return
     for name in names:
         admin.groups.describe(name)
-        admin.queues.refuse_deletion_of_group(name)
+        admin.queues.refuse_deletion_of_group(name, allows_loss=allows_loss)
     warn_of_dependents(admin, groups=names)
     what = f"the committed offsets of {', '.join(names)}"
 
@@ -303,9 +308,10 @@ def _show_idle(idle: list[IdleGroup], count: int) -> None:
 @groups.command("delete-offsets")
 @click.argument("group", cls=GroupArgument)
 @target_option
+@unknown_queue_option
 @removal_options
 @admin_option
-def delete_offsets(group: str, targets: tuple[Target, ...], dry_run: bool, yes: bool, admin: Admin) -> None:
+def delete_offsets(group: str, targets: tuple[Target, ...], allows_loss: bool, dry_run: bool, yes: bool, admin: Admin) -> None:
     """Delete the committed offsets of GROUP for a topic that none of its members reads.
 
     \b
@@ -329,18 +335,20 @@ def delete_offsets(group: str, targets: tuple[Target, ...], dry_run: bool, yes: 
 
     if description.type == SHARE and any(numbers for _, numbers in targets):
         raise click.UsageError("the offsets of a share group can be deleted only for whole topics")
+    if group in topics:
+        admin.queues.refuse_deletion_of_group(group, allows_loss=allows_loss)
+    partitions: set[TopicPartition] = set()
+    for topic, numbers in targets:
+        partitions.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
     warn_of_dependents(admin, groups=[group])
     named = ", ".join(", ".join(f"{topic}-{number}" for number in numbers) or topic for topic, numbers in targets)
-    pin = partial(previews.of_groups, admin, [group])
+    pin = partial(previews.of_offsets, admin, group, sorted(partitions))
     if not confirm_removal(f"the offsets of group {group!r} in {named}", dry_run=dry_run, yes=yes, check=check, pin=pin):
         return
     if description.type == SHARE:
         admin.shares.forget(group, topics)
         say(f"{group}: deleted the offsets in {', '.join(topics)}")
         return
-    partitions: set[TopicPartition] = set()
-    for topic, numbers in targets:
-        partitions.update([TopicPartition(topic, number) for number in numbers] or admin.topics.describe(topic).places())
     admin.groups.delete_offsets(group, sorted(partitions))
     say(f"{group}: deleted {counted(len(partitions), 'offset')}")
 

@@ -5,7 +5,7 @@ from functools import partial
 
 import click
 
-from quorumlog.admin import Admin, evacuation
+from quorumlog.admin import Admin, evacuation, previews
 from quorumlog.admin.diagnosis.by_host import grouped_by_host, host_text
 from quorumlog.admin.diagnosis.state import State, read_state
 from quorumlog.admin.json_values import plain
@@ -212,7 +212,11 @@ def decommission(
     if dry_run:
         print_result(output, result, f"{counted(replica_count, 'replica')} would move from {_described(subject)} to others")
         return
-    confirm(f"Move {counted(replica_count, 'replica')} from {_described(subject)} to others?", yes=yes)
+    confirm(
+        f"Move {counted(replica_count, 'replica')} from {_described(subject)} to others?",
+        yes=yes,
+        pin=lambda: previews.of_decommission(evacuation.shrinking_topics(admin, read_state(admin), subject)),
+    )
     topics = evacuation.decommission(admin, state, subject, speed, allow_shared_hosts=allow_shared_hosts)
     if not wait:
         moving = f"{counted(replica_count, 'replica moves', 'replicas move')} from {name} to others"

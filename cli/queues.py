@@ -24,6 +24,7 @@ from quorumlog.cli.options import (
     confirm_action,
     parse_record_position,
     removal_options,
+    will_ask,
 )
 from quorumlog.cli.output import output_option, print_result, print_rows, watch_option
 from quorumlog.cli.progress import notify
@@ -161,14 +162,18 @@ def purge(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> Non
 
     Example: quorumlog queues purge images --dry-run
     """
+    ends = admin.queues.ends(name) if will_ask(yes=yes) else None  # before the count, which must cover all jobs below them
     count = admin.queues.pending(name)
-    ends = admin.queues.ends(name)
     action = f"discard {counted(count, 'job')} of queue {name}"
     if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=lambda: previews.of_topic(admin, name)):
-        admin.queues.purge(name, ends)
-        print_result(
-            output, {"name": name, "jobs": count, "result": "purged"}, f"discarded {counted(count, 'job')} of queue {name}"
-        )
+        discarded = admin.queues.purge(name, ends)
+        result = {"name": name, "jobs": discarded, "result": "purged"}
+        print_result(output, result, f"discarded {counted(discarded, 'job')} of queue {name}")
+        if ends is not None and discarded < count:
+            raise click.ClickException(
+                f"{counted(count - discarded, 'job was', 'jobs were')} not discarded: a job stays if it arrives, starts or "
+                "becomes due during the question, or follows an open transaction; --yes discards all that wait"
+            )
     else:
         print_result(output, {"name": name, "jobs": count, "result": "would be purged"})
 
@@ -189,8 +194,7 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
         notify(f"topic {queue.dead_letters} stays: another group uses it, or you may not read the settings of all groups")
     warn_of_dependents(admin, topics=topics, groups=[name], owner=name)
     action = f"delete queue {name} with {jobs} (topics: {', '.join(topics) or 'none'})"
-    pin = (lambda: previews.of_topic(admin, name)) if name in topics else None  # an interrupted deletion has removed it
-    if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=pin):
+    if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=lambda: previews.of_queue(admin, name)):
         admin.queues.delete(name)
         print_result(output, result | {"result": "deleted"}, f"deleted queue {name}")
     else:

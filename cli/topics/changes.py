@@ -4,10 +4,9 @@ from functools import partial
 
 import click
 
-from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure, previews
-from quorumlog.admin.diagnosis.groups import known_offsets
+from quorumlog.admin import Admin, AdminError, ErrorCode, PartialFailure, Unavailable, previews
 from quorumlog.admin.topics import LATEST
-from quorumlog.admin.wording import counted, utc_text
+from quorumlog.admin.wording import counted, join_limited, utc_text
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import TopicArgument
 from quorumlog.cli.options import (
@@ -81,27 +80,29 @@ def delete_records(target: Target, before: str, dry_run: bool, yes: bool, admin:
         raise click.UsageError(f"--before is {before!r}; expected an offset or `end`")
     target = resolve_target(admin, target, yes=True)  # the question names no partition
     (name, numbers), offset = target, None if before == "end" else int(before)
-    topic = admin.topics.describe(name)
+    count = admin.topics.count_offsets(admin.topics.describe(name), numbers, offset)
+    if count.uncounted:
+        raise Unavailable(
+            f"nothing was deleted: the records of {join_limited(list(map(str, count.uncounted)))} cannot be counted, because no "
+            f"leader responds; try again, or name the other partitions as {name}:PARTITION,..."
+        )
 
     def check() -> None:
-        for partition, (_, end) in admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers))).items():
+        for partition, (_, end) in count.logs.items():
             if offset is not None and offset > end:
-                raise AdminError(
-                    f"{name}-{partition.partition} has no offset {offset} yet; --before end deletes all that is there"
-                )
+                raise AdminError(f"{partition} has no offset {offset} yet; --before end deletes all that is there")
 
-    ends = dict.fromkeys(topic.places(numbers), LATEST if offset is None else offset)
+    ends = dict.fromkeys(sorted(count.logs), LATEST if offset is None else offset)
     if offset is None and will_ask(yes=yes):  # records that arrive while the user thinks are not in the count
-        ends |= known_offsets(admin, topic.leaders().keys() & ends.keys(), LATEST)
-    what = f"up to {counted(admin.topics.record_count(topic, numbers, offset), 'record')} of {name}"
+        ends |= {partition: end for partition, (_, end) in count.logs.items()}
+    what = f"up to {counted(count.offsets, 'record')} of {name}"
     warn_of_dependents(admin, topics=[name])
     pin = partial(previews.of_topic, admin, name)
     if not confirm_action(f"delete {what}", dry_run=dry_run, yes=yes, check=check, output=output, pin=pin):
         if output != "table":
-            watermarks = admin.topics.watermarks(topic.leaders().keys() & set(topic.places(numbers)))
             planned = [
                 {"partition": partition.partition, "log_start": end if offset is None else max(start, offset)}
-                for partition, (start, end) in sorted(watermarks.items())
+                for partition, (start, end) in sorted(count.logs.items())
             ]
             print_data(output, planned)
         return

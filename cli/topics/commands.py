@@ -10,7 +10,7 @@ from quorumlog.admin.errors import if_permitted
 from quorumlog.admin.metadata import Topic
 from quorumlog.admin.moves import final_replicas
 from quorumlog.admin.units import size_text
-from quorumlog.admin.wording import counted, utc_text
+from quorumlog.admin.wording import counted, join_limited, utc_text
 from quorumlog.cli.aliases import AliasedGroup, OneNameCommand
 from quorumlog.cli.dependents import warn_of_dependents
 from quorumlog.cli.names import TopicArgument
@@ -222,12 +222,15 @@ def delete(name: str, if_exists: bool, dry_run: bool, yes: bool, admin: Admin) -
     quorumlog topics delete orders --dry-run      # how many records are in it
     """
     try:
-        count = admin.topics.record_count(admin.topics.describe(name))
+        count = admin.topics.count_offsets(admin.topics.describe(name))
+        records = counted(count.offsets, "record")
+        if count.uncounted:
+            records += f", and all records of {join_limited(list(map(str, count.uncounted)))}, for which no leader responds"
         warn_of_dependents(admin, topics=[name])
-        what = f"topic {name!r} with up to {counted(count, 'record')}"
+        what = f"topic {name!r} with up to {records}"
         if confirm_removal(what, dry_run=dry_run, yes=yes, pin=lambda: previews.of_topic(admin, name)):
             admin.topics.delete(name)
-            say(f"deleted {name} with {counted(count, 'record')}")
+            say(f"deleted {name} with {records}")
     except AdminError as error:
         is_missing = isinstance(error, NotFound) or getattr(error, "code", None) is ErrorCode.unknown_topic_or_partition
         if not (if_exists and is_missing and admin.topics.find(name) is None):

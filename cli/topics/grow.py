@@ -156,7 +156,7 @@ def _is_confirmed(admin: Admin, name: str, preview: Sequence[str], *, dry_run: b
     for line in preview:
         (say if output == "table" else notify)(line)
     if not dry_run:
-        confirm("Add the partitions?", yes=yes, pin=lambda: previews.of_partitions(admin, name))
+        confirm("Add the partitions?", yes=yes, pin=lambda: previews.of_growth(admin, name))
     return not dry_run
 
 

@@ -77,7 +77,8 @@ def move(
     _warn_of_shared_hosts(admin, nodes)
     _warn_of_broken_links(admin, nodes)
     check = partial(admin.moves.start, wanted, validate_only=True)
-    if confirm_action(action, dry_run=dry_run, yes=yes, check=check, pin=partial(previews.of_partitions, admin, topic.name)):
+    pin = partial(previews.of_replicas, admin, topic.name, target[1])
+    if confirm_action(action, dry_run=dry_run, yes=yes, check=check, pin=pin):
         admin.moves.start(wanted, bytes_per_s=throttle)
     say(*lines)
     if dry_run or not wait:

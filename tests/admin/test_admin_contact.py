@@ -43,6 +43,8 @@ def serve():
             with suppress(OSError), listener.accept()[0] as connection:
                 for response in responses:
                     request = connection.recv(10_000)
+                    if not request:  # the client has no further request
+                        return
                     if isinstance(response, dict):
                         api, version, number, _ = read_request_header(request[4:])[0]
                         frame = encode_response_header(api, version, number) + encode_response(api, version, response)

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
         ("topics delete dlq.jobs", "queue 'jobs' writes its dead-letter records"),
         ("topics delete db.public.t", "capture 'db' probably"),
         ("topics delete-records quorumlog-cdc-db --before end", "capture 'db' keeps its position"),
-        ("groups delete-offsets jobs --topic jobs", "queue 'jobs' keeps its progress"),
+        ("groups delete-offsets jobs --topic orders", "queue 'jobs' keeps its progress"),
         ("groups delete hook", "subscription 'hook' keeps"),
         ("users delete ann", "subscription 'hook' belongs to User:ann"),
         ("users create ann --replace", "queue 'jobs' may lose"),

@@ -4,7 +4,7 @@ import pytest
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
-from tests.web.producing import filled, produce
+from tests.web.producing import filled, letter, produce
 
 
 @pytest.fixture
@@ -14,6 +14,7 @@ def admin(cluster):
 
 
 def assert_changed(response):
+    assert response["error"]["kind"] == "changed"
     assert "meanwhile, so it was left as it is" in response["error"]["message"]
 
 
@@ -27,6 +28,18 @@ def test_an_export_has_the_counted_records_of_the_same_topic(api, cluster):
     cluster.create_topic(topic)
     assert_changed(api.post("records/export", body, expect=409))
     assert_changed(api.post("records/replay", body | {"target": topic}, expect=409))
+
+
+def test_dead_letters_of_a_topic_that_was_created_again_are_neither_replayed_nor_discarded(api, cluster):
+    source = cluster.create_topic()
+    topic = filled(cluster, [letter(source, "KeyError")])
+    selection = {"topic": topic, "is_to_source": True}
+    plan = api.post("letters/preview", selection)[-1]
+    listing = api.post("letters/read", {"topic": topic})[-1]
+    cluster.delete_topic(topic)
+    produce(cluster, cluster.create_topic(topic, partitions=1), [letter(source, "ValueError")])
+    assert_changed(api.post("letters/replay", selection | {"until": plan["until"], "pin": plan["pin"]}, expect=409))
+    assert_changed(api.post("letters/discard", {"topic": topic, "until": listing["until"], "pin": listing["pin"]}, expect=409))
 
 
 def test_a_setting_takes_units_and_is_changed_only_from_the_previewed_state(api, cluster, admin):

@@ -294,3 +294,30 @@ def test_binary_keys_can_be_told_apart_and_an_internal_topic_takes_no_records(br
     for link, buttons in (("records?topic=_schemas", ["Export", "Replay", "Produce"]), ("topic?name=_schemas", [])):
         expect(tab.open(link).locator(".page-head a.button")).to_be_visible()
         expect(page.locator(".page-head button")).to_have_text(buttons)
+
+
+@pytest.mark.parametrize(("locale", "separator"), [("en-US", ","), ("de-DE", ";"), ("de-CH", ";")])
+def test_a_csv_export_has_the_separator_of_the_browsers_region(browse, api, cluster, locale, separator):
+    page = browse(api, locale=locale).open(f"records?topic={filled(cluster, [{'value': 'a;=1+1'}])}")
+    press(page, "Export")
+    page.get_by_label("Format").select_option("csv")
+    press(page, "Preview")
+    with page.expect_download() as download:
+        press(page, "Download")
+    assert f'{separator}"a;=1+1"{separator}' in Path(download.value.path()).read_text(encoding="utf-8")
+
+
+def test_a_dialog_offers_a_new_preview_when_its_own_is_outdated(browse, api, cluster):
+    topic = filled(cluster, [{"value": "old"}])
+    page = browse(api).open(f"records?topic={topic}")
+    press(page, "Export")
+    press(page, "Preview")
+    expect(page.get_by_role("dialog")).to_contain_text("1 record")
+    cluster.delete_topic(topic)
+    produce(cluster, cluster.create_topic(topic, partitions=1), [{"value": "new"}] * 2)
+    press(page, "Download")
+    expect(page.get_by_role("dialog")).to_contain_text("Changed since the preview")
+    press(page, "Preview")
+    with page.expect_download() as download:
+        press(page, "Download")
+    assert len(Path(download.value.path()).read_bytes().splitlines()) == 2

@@ -10,11 +10,13 @@ from pydantic_core import to_json
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from quorumlog.admin import AdminError, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
+from quorumlog.admin import AdminError, Changed, ErrorCode, InvalidInput, NotFound, PartialFailure, Unsupported
 from quorumlog.admin.schemas.registry import Refusal
 from quorumlog.web.errors import HttpError
 
-Kind = Literal["invalid", "login", "not permitted", "read-only", "not found", "refused", "unsupported", "unavailable", "bug"]
+Kind = Literal[
+    "invalid", "login", "not permitted", "read-only", "not found", "refused", "changed", "unsupported", "unavailable", "bug"
+]
 KINDS: dict[int, Kind] = {
     400: "invalid",
     401: "login",
@@ -33,7 +35,8 @@ FIELDS_SHOWN = 3
 class Problem:
     """The kind and description of an error.
 
-    `message` is a sentence for a person. After "unavailable", a change may have taken effect.
+    `message` is a sentence for a person. After "unavailable", a change may have taken effect. After "changed", the action
+    needs a new preview.
     """
 
     kind: Kind
@@ -71,6 +74,8 @@ def rejection(error: Exception) -> ConsoleError:
             return error
         case HttpError():
             return ConsoleError(error.status, OF_GUARD.get(error.status, "refused"), str(error))
+        case Changed():
+            return ConsoleError(409, "changed", str(error))
         case AdminError():
             status = _status(error)
             return ConsoleError(status, KINDS.get(status, "refused"), str(error), error.details)

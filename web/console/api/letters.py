@@ -12,6 +12,7 @@ from fastapi import APIRouter
 from pydantic import Field
 from starlette.responses import StreamingResponse
 
+from quorumlog.admin import previews
 from quorumlog.admin.dead_letters.guard import LetterGuard
 from quorumlog.admin.dead_letters.replay import Replay
 from quorumlog.admin.dead_letters.routing import COUNT_MAX, Router, to_group, to_source
@@ -92,9 +93,10 @@ class LettersRequest(LetterSelection):
 
 
 class LettersUntil(LetterSelection):
-    """A selection of dead-letter records that ends at the cursor `until`."""
+    """A selection of dead-letter records that ends at the cursor `until`. With the `pin` of a preview, only in that topic."""
 
     until: Cursor = ""
+    pin: Annotated[str | None, Field(max_length=100)] = None
 
 
 class LetterReplay(LettersUntil):
@@ -157,6 +159,7 @@ class LettersProgress:
     is_over: bool
     notes: list[str]
     until: str = ""
+    pin: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,6 +188,7 @@ class LetterPlan:
     is_over: bool
     redeliveries: tuple[LetterRedelivery, ...] = ()
     refusal: str = ""
+    pin: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,6 +210,7 @@ def letter_topics(viewer: Viewing) -> LetterTopics:
 @changes_nothing
 def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
     """List the dead-letter records that were not replayed, and their causes, as lines of JSON with the progress."""
+    pin = previews.of_topic(viewer.admin, request.topic)
     wanted = request.spans(viewer)
     decoder = decoder_of(viewer)
     warnings: list[str] = []
@@ -228,7 +233,8 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
                     yield LettersProgress(share, count, _causes(causes), [], False, [])
                     last_s = time.monotonic()
         more = [f"only the {CAUSES_MAX} most frequent of {len(causes)} errors are listed"] if causes[CAUSES_MAX:] else []
-        yield LettersProgress(1, count, _causes(causes), shown, True, warnings + more + notes_of(decoder), ends_of(wanted))
+        notes = warnings + more + notes_of(decoder)
+        yield LettersProgress(1, count, _causes(causes), shown, True, notes, ends_of(wanted), pin.state)
 
     return streamed(viewer, lines())
 
@@ -237,6 +243,7 @@ def list_letters(viewer: Viewing, request: LettersRequest) -> StreamingResponse:
 @changes_nothing
 def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
     """Count the dead-letter records that a replay would send to each topic, as lines of JSON with the progress."""
+    pin = previews.of_topic(viewer.admin, request.topic)
     wanted = request.spans(viewer)
     routing = request.router(viewer)
     guard = LetterGuard(viewer.admin, request.topic)
@@ -256,7 +263,7 @@ def preview_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse
             viewer.admin.topics.describe(name)
         targets = [LetterTarget(name, count) for (name, group), count in sorted(counts.items()) if not group]
         redeliveries = tuple(LetterRedelivery(name, group, count) for (name, group), count in sorted(counts.items()) if group)
-        yield LetterPlan(1, targets, ends_of(wanted), True, redeliveries, routing.refusal)
+        yield LetterPlan(1, targets, ends_of(wanted), True, redeliveries, routing.refusal, pin.state)
 
     return streamed(viewer, lines())
 
@@ -272,7 +279,7 @@ def replay_letters(viewer: Viewing, request: LetterReplay) -> StreamingResponse:
 def discard_letters(viewer: Viewing, request: LettersUntil) -> StreamingResponse:
     """Discard dead-letter records, so that they are no longer listed or replayed.
 
-    `/letters/read` returns their number, and the cursor for `until`.
+    `/letters/read` returns their number, and the values for `until` and `pin`.
     """
     return _in_steps(viewer, request, lambda replay, letters: replay.discard([letter.place for letter in letters]))
 
@@ -284,6 +291,7 @@ def _in_steps(
     check: Callable[[int], None] = lambda _: None,
 ) -> StreamingResponse:
     """Apply `step` to the selected dead-letter records, a batch at a time, and stream the progress."""
+    previews.of_topic(viewer.admin, request.topic).require(request.pin)
 
     def lines() -> Generator[LettersReplayed]:
         guard = LetterGuard(viewer.admin, request.topic)

@@ -77,6 +77,7 @@ class ServicePreview:
     needed_for: Sequence[str]
     warnings: Sequence[str] = ()
     shrinking: Sequence[str] = ()
+    pin: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,16 +112,18 @@ def preview_service(change: ServiceChange, viewer: Viewing) -> ServicePreview:
     led = [partition for topic in state.topics.values() for partition in topic.partitions if partition.leader == node.id]
     kept = sum(not others.intersection(partition.in_sync) for partition in led)
     verdict = find_verdict(viewer.prober, node.id)
-    return ServicePreview(node.leads, node.replicas, kept, verdict.reasons, verdict.warnings, shrinking)
+    pin = previews.of_decommission(shrinking)
+    return ServicePreview(node.leads, node.replicas, kept, verdict.reasons, verdict.warnings, shrinking, pin.state)
 
 
 @router.put("/node", status_code=204)
-def change_service(change: ServiceChange, viewer: Viewing) -> None:
+def change_service(change: ServiceChange, viewer: Viewing, pin: Pinned = None) -> None:
     """Drain or decommission a node, or return it to service."""
     admin = viewer.admin
     state = read_state(viewer.prober)
     state.node(change.node)
     if change.service == "decommissioned":
+        previews.of_decommission(evacuation.shrinking_topics(admin, state, change.node)).require(pin)
         evacuation.decommission(admin, state, change.node, change.bytes_per_s)
     elif change.service == "drained":
         admin.nodes.drain(change.node)
@@ -144,7 +147,7 @@ def preview_balance(request: Throttled, viewer: Viewing) -> Plan:
 
 @router.post("/balance", status_code=204)
 def start_balance(request: Throttled, viewer: Viewing) -> None:
-    """Move replicas until the load is even."""
+    """Move replicas until the load is even. The controller plans anew after each move, so the preview is only a forecast."""
     admin = viewer.admin
     if request.bytes_per_s:
         admin.moves.throttle(admin.balance.topics_of(admin.balance.plan()), request.bytes_per_s)
@@ -175,7 +178,7 @@ def preview_moves(request: MoveRequest, viewer: Viewing) -> list[PartitionMove]:
     _ = request.bytes_per_s
     partitions = viewer.admin.topics.describe(request.topic).partitions
     sizes = viewer.admin.logs.sizes(wanted)
-    pin = previews.of_partitions(viewer.admin, request.topic)
+    pin = previews.of_replicas(viewer.admin, request.topic, request.partitions)
     planned = []
     for tp, nodes in wanted.items():
         if list(origin := partitions[tp.partition].replicas) != list(nodes):
@@ -187,7 +190,7 @@ def preview_moves(request: MoveRequest, viewer: Viewing) -> list[PartitionMove]:
 @router.post("/moves", status_code=204)
 def start_moves(request: MoveRequest, viewer: Viewing, pin: Pinned = None) -> None:
     """Move partitions to other nodes."""
-    previews.of_partitions(viewer.admin, request.topic).require(pin)
+    previews.of_replicas(viewer.admin, request.topic, request.partitions).require(pin)
     viewer.admin.moves.start(_wanted(request, viewer), bytes_per_s=request.bytes_per_s)
 
 

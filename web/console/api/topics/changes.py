@@ -90,7 +90,7 @@ class SettingsPreview:
 
 @dataclass(frozen=True, slots=True)
 class TopicRemoval:
-    """What the deletion of a topic would delete. `records` counts the offsets of the partitions that have a leader."""
+    """What the deletion of a topic would delete. `records` counts the offsets of the partitions whose leader responds."""
 
     id: str
     partitions: int
@@ -167,13 +167,13 @@ def preview_partitions(viewer: Viewing, name: Name, wanted: MorePartitions) -> T
     viewer.admin.topics.check_partitions(name, wanted.count)
     settings = if_permitted(lambda: viewer.admin.configs.of_topic(name)) or {}
     warnings = consequences.of_more_partitions(settings)
-    return TopicShape(wanted.count, topic.replication_factor, warnings, previews.of_partitions(viewer.admin, name).state)
+    return TopicShape(wanted.count, topic.replication_factor, warnings, previews.of_growth(viewer.admin, name).state)
 
 
 @router.post("/topic/partitions")
 def add_partitions(viewer: Viewing, name: Name, wanted: MorePartitions, pin: Pinned = None) -> TopicShape:
     """Increase the number of partitions of a topic."""
-    previews.of_partitions(viewer.admin, name).require(pin)
+    previews.of_growth(viewer.admin, name).require(pin)
     topic = viewer.admin.topics.add_partitions(name, wanted.count)
     return TopicShape(len(topic.partitions), topic.replication_factor)
 
@@ -182,8 +182,8 @@ def add_partitions(viewer: Viewing, name: Name, wanted: MorePartitions, pin: Pin
 def preview_topic_removal(viewer: Viewing, name: Name) -> TopicRemoval:
     """Say what the deletion of a topic would delete."""
     topic = viewer.admin.topics.describe(name)
-    count = len(topic.partitions)
-    return TopicRemoval(str(topic.id), count, count - len(topic.leaders()), viewer.admin.topics.record_count(topic))
+    count = viewer.admin.topics.count_offsets(topic)
+    return TopicRemoval(str(topic.id), len(topic.partitions), len(count.uncounted), count.offsets)
 
 
 @router.delete("/topic")

@@ -54,14 +54,14 @@ def preview_growth(viewer: Viewing, name: Name, wanted: MorePartitions) -> Topic
         for group in plan.groups
     ]
     return TopicShape(
-        plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings], previews.of_partitions(viewer.admin, name).state
+        plan.after, None, [plan.producers, FINISH, *groups, *plan.warnings], previews.of_growth(viewer.admin, name).state
     )
 
 
 @router.post("/topic/growth")
 def begin_growth(viewer: Viewing, name: Name, wanted: MorePartitions, pin: Pinned = None) -> TopicShape:
     """Add partitions, which no group gets until the growth is finished."""
-    previews.of_partitions(viewer.admin, name).require(pin)
+    previews.of_growth(viewer.admin, name).require(pin)
     growth.begin_growth(viewer.admin, name, wanted.count)
     return TopicShape(wanted.count, None)
 

@@ -96,6 +96,10 @@ function Steps({ initial = {}, form, preview, shown, removal, typed, confirm, ki
       notify(typeof done === "function" ? done(result, values) : (done ?? "Done"));
       close();
     } catch (error) {
+      if (error.kind === "changed") {
+        setPreviewed({});
+        setAnswer("");
+      }
       setState({ error });
     }
   }

@@ -12,6 +12,7 @@ const ADVICE = {
   login: ["Not logged in"],
   invalid: ["This cannot be used"],
   refused: ["Refused"],
+  changed: ["Changed since the preview", "Check the new state before you confirm again."],
 };
 
 export const Empty = ({ title, children }) => html`<div class="empty"><strong>${title}</strong><div>${children}</div></div>`;

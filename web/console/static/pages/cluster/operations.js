@@ -54,7 +54,7 @@ const listed = (tone, title, lines) =>
 export function Service({ node: { id, service } }) {
   const change = (service) => ({
     preview: (values) => send("POST", "node/preview", { node: id, service, ...values }),
-    run: (values) => send("PUT", "node", { node: id, service, ...values }),
+    run: (values, found) => send("PUT", "node", { node: id, service, ...values }, { pin: found?.pin }),
     done: `Node ${id} is ${service}`,
     needs: OPERATOR,
   });

@@ -8,11 +8,11 @@ export function DiscardLetters({ selection, disabled, onStart, ...button }) {
   const name = `letters ${selection.topic}`;
   const preview = () => whole("letters/read", { ...selection, count: 0 }, () => {});
   const shown = ({ count }) => html`<${Notice} tone="warn" title=${`${some(count, "dead-letter record")} will be discarded`} />`;
-  const run = (_values, { until }) =>
+  const run = (_values, { until, pin }) =>
     startJob(name, {
       title: "Discarding dead-letter records",
       path: "letters/discard",
-      body: { ...selection, until },
+      body: { ...selection, until, pin },
       read: ({ share, count }) => ({ share, text: `${some(count, "dead-letter record")} discarded` }),
       ifStopped: "Start it again to discard the rest.",
     }).then(onStart);

@@ -23,11 +23,11 @@ export function ReplayLetters({ selection, disabled, onStart, ...button }) {
     <//>
     ${refusal && html`<${Notice} tone="warn" title="This will be left out"><${Text}>${refusal}<//><//>`}
   `;
-  const run = (values, { until }) =>
+  const run = (values, { until, pin }) =>
     startJob(name, {
       title: "Replay of dead-letter records",
       path: "letters/replay",
-      body: { ...body(values), until },
+      body: { ...body(values), until, pin },
       read: ({ share, count }) => ({ share, text: `${some(count, "dead-letter record")} replayed` }),
       ifStopped: "Start it again: no record is replayed twice.",
     }).then(onStart);

@@ -140,7 +140,7 @@ export function DeleteTopic({ name }) {
   const preview = () => withReaders("topic/removal", name);
   const shown = ({ records, partitions, leaderless, readers }) => html`
     <${Notice} tone="bad" title=${`Up to ${some(records, "record")} in ${some(partitions - leaderless, "partition")}`}>
-      ${leaderless > 0 && `${some(leaderless, "partition")} without a leader could not be counted. `}
+      ${leaderless > 0 && `${some(leaderless, "partition")} could not be counted, because no leader responds. `}
       All records of <${Text}>${name}<//> are deleted. They cannot be restored without a backup.
     <//>
     <${Readers} readers=${readers} />
