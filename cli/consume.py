@@ -9,11 +9,11 @@ from quorumlog.admin import Servers
 from quorumlog.admin.records.continuity import OnDeleted, TopicWatch
 from quorumlog.admin.records.member import Member
 from quorumlog.admin.records.positions import EARLIEST, LATEST, Goal, goal, open_spans, spans
-from quorumlog.admin.records.reading import Reader, reads_committed
+from quorumlog.admin.records.reading import WATCHED_BATCHES, Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
 from quorumlog.admin.wording import counted
-from quorumlog.cli.gaps import skip_deleted_option
+from quorumlog.cli.gaps import explaining_replacement, skip_deleted_option
 from quorumlog.cli.names import group_names
 from quorumlog.cli.options import admin_of, click_type_from, client_connection_option
 from quorumlog.cli.progress import notify
@@ -99,12 +99,12 @@ def consume(
     with interruptible(has_end=any(limit is not None for limit in (end, count_max, timeout_s))):
         with ClusterWatch(bootstrap_servers, notify) as watch:
             if group is None:
-                with Reader(bootstrap_servers, watch=topic_watch) as reader:
+                with Reader(bootstrap_servers, batching=WATCHED_BATCHES, watch=topic_watch) as reader, explaining_replacement(reader):
                     messages = reader.follow(wanted, timeout_s, on_deleted)
                     count = _show_all(messages, show, count_max, lambda _: watch.on_record())
                     is_complete = reader.is_complete
             else:
-                with Member(bootstrap_servers, group, reset=RESETS[start], on_deleted=on_deleted, watch=topic_watch) as member:
+                with Member(bootstrap_servers, group, reset=RESETS[start], on_deleted=on_deleted, watch=topic_watch) as member, explaining_replacement(member):
 
                     def done(message: Message) -> None:
                         watch.on_record()

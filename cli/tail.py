@@ -9,10 +9,10 @@ from quorumlog.admin import Servers
 from quorumlog.admin.records.continuity import OnDeleted, TopicWatch
 from quorumlog.admin.records.last import last_records
 from quorumlog.admin.records.positions import ENDLESS, Span, spans
-from quorumlog.admin.records.reading import Reader, reads_committed
+from quorumlog.admin.records.reading import WATCHED_BATCHES, Reader, reads_committed
 from quorumlog.admin.records.selection import select
 from quorumlog.admin.records.watch import ClusterWatch
-from quorumlog.cli.gaps import skip_deleted_option
+from quorumlog.cli.gaps import explaining_replacement, skip_deleted_option
 from quorumlog.cli.options import admin_of, client_options
 from quorumlog.cli.progress import notify
 from quorumlog.cli.record_options import showing_options, topics_options
@@ -55,9 +55,14 @@ def tail(
     Filters select from the last records and from the new ones. `quorumlog consume` searches a whole topic.
     """
     admin = admin_of(bootstrap_servers)
-    logs = spans(admin, select(admin, topics, partitions, is_regex=is_regex), committed=reads_committed(bootstrap_servers))
-    topic_watch = TopicWatch.of(admin, (partition.topic for partition in logs))
-    with interruptible(has_end=not follow), Reader(bootstrap_servers, watch=topic_watch) as reader:
+    selected = select(admin, topics, partitions, is_regex=is_regex)
+    topic_watch = TopicWatch.of(admin, (partition.topic for partition in selected))
+    logs = spans(admin, selected, committed=reads_committed(bootstrap_servers))
+    with (
+        interruptible(has_end=not follow),
+        Reader(bootstrap_servers, batching=WATCHED_BATCHES, watch=topic_watch) as reader,
+        explaining_replacement(reader),
+    ):
         for message in last_records(reader, logs, count, on_deleted):
             show(message)
         if follow:

@@ -10,9 +10,7 @@ Offsets without a record inside the log are no gap: compaction and transactions 
 may have held a deletion, and `history.py` checks a position that a program has stored.
 """
 
-import contextlib
 import shlex
-import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Self
 from uuid import UUID
@@ -22,6 +20,8 @@ from confluent_kafka import KafkaError
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, NotFound
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.retry import persist
+from quorumlog.admin.wording import join_limited
 from quorumlog.wire.ids import TopicPartition
 
 OUT_OF_RANGE = {KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._LOG_TRUNCATION}
@@ -31,7 +31,6 @@ UNKNOWN = {
     KafkaError._UNKNOWN_TOPIC,
     KafkaError._UNKNOWN_PARTITION,
 }
-TOPICS_EVERY_S = 2.0  # between two requests for the topic ids, while records arrive
 
 
 class Position(NamedTuple):
@@ -89,7 +88,14 @@ class TopicReplaced(NotFound):
     """The topic was deleted, and a new topic was created with the same name."""
 
     def __init__(self, name: str) -> None:
+        self.topic = name
         super().__init__(f"topic {name!r} was deleted, and created again")
+
+    def with_remedy(self, remedy: str, offsets: Mapping[TopicPartition, int]) -> str:
+        """Return the message with a reader's next offsets in the deleted topic, as far as they are known, and the remedy."""
+        places = [f"{place}:{offset}" for place, offset in sorted(offsets.items()) if place.topic == self.topic and offset >= 0]
+        where = f"; the old topic was read up to {join_limited(places)}, and any later records are gone" if places else ""
+        return f"{self}{where}. {remedy}"
 
 
 OnDeleted = Callable[[RecordsDeleted], None]
@@ -117,13 +123,14 @@ def same_topic(admin: Admin, name: str, topic_id: UUID | str) -> Topic:
 
 
 class TopicWatch:
-    """Notices that one of a consumer's topics was created again. `request_ids` returns the present ids, or raises AdminError."""
+    """Notices that one of a consumer's topics was created again. `request_ids` returns the present ids, or raises AdminError.
+
+    A record does not name the id of its topic. So a consumer calls `check` after it has read, and before it uses or commits.
+    """
 
     def __init__(self, request_ids: Callable[[Sequence[str]], Mapping[str, object]], topics: Iterable[str]) -> None:
         self._request_ids = request_ids
-        self._topics = sorted(set(topics))
-        self._ids = request_ids(self._topics)
-        self._due_at = time.monotonic() + TOPICS_EVERY_S
+        self._ids = request_ids(sorted(set(topics)))
 
     @classmethod
     def of(cls, admin: Admin, topics: Iterable[str]) -> Self:
@@ -135,21 +142,16 @@ class TopicWatch:
 
         return cls(request_ids, topics)
 
-    def check(self) -> None:
-        """Raise TopicReplaced if a topic has another id now, and AdminError if that cannot be checked."""
-        self._compare(self._request_ids(self._topics))
+    def check(self, topics: Iterable[str | None] | None = None, *, timeout_s: float | None = None) -> None:
+        """Raise TopicReplaced if one of these topics, or of all, has another id now, and AdminError if that cannot be checked.
 
-    def on_records(self) -> None:
-        """Check the topics if that is due. If the cluster does not respond, the check is left to a later call."""
-        if time.monotonic() < self._due_at:
+        With `timeout_s`, it waits that long for the cluster.
+        """
+        wanted = self._ids.keys() if topics is None else set(topics)
+        names = sorted(name for name in self._ids if name in wanted)
+        if not names:
             return
-        ids = self._ids
-        with contextlib.suppress(AdminError):
-            ids = self._request_ids(self._topics)
-        self._due_at = time.monotonic() + TOPICS_EVERY_S
-        self._compare(ids)
-
-    def _compare(self, ids: Mapping[str, object]) -> None:
-        for topic in self._topics:
-            if ids[topic] != self._ids[topic]:
-                raise TopicReplaced(topic)
+        ids = self._request_ids(names) if timeout_s is None else persist(lambda: self._request_ids(names), timeout_s)
+        for name in names:
+            if ids[name] != self._ids[name]:
+                raise TopicReplaced(name)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from confluent_kafka import Message
 
 from quorumlog.admin.client import Admin
+from quorumlog.admin.errors import AdminError, Unavailable
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
@@ -57,7 +58,16 @@ class TopicReading:
         """Yield all records of the spans, in blocks of one partition each. Raises AdminError."""
         if self._watch is None:
             return
-        with Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING, watch=self._watch) as reader:
+        try:
+            yield from self._checked_blocks(self._watch)
+        except AdminError as error:
+            if not isinstance(error, Unavailable):
+                self._watch.check()  # a new topic looks like a gap
+            raise
+
+    def _checked_blocks(self, watch: TopicWatch) -> Iterator[Block]:
+        """Read the spans, and compare the topic's id once for many polls, before their records are yielded."""
+        with Reader(self._admin.servers, SETTINGS, needed=GAPLESS, batching=BATCHING) as reader:
             gathered: defaultdict[int, list[Message]] = defaultdict(list)
             count = size = 0
             for batch in reader.batches(self._wanted, QUIET_S, self._on_deleted):
@@ -66,7 +76,7 @@ class TopicReading:
                 count = count + len(batch)
                 size = size + sum(map(len, batch))
                 if count >= BLOCK_RECORDS or size >= BLOCK_BYTES or reader.is_complete:
-                    self._watch.check()
+                    watch.check()
                     yield from (self._block(number, messages) for number, messages in gathered.items())
                     gathered.clear()
                     count = size = 0

@@ -1,9 +1,10 @@
 """Reads topics as a member of a consumer group."""
 
+import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 
 import confluent_kafka
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -12,6 +13,7 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.wire.ids import TopicPartition
 
 from . import clients
+from .commits import ENABLE, CheckedCommits
 from .continuity import OnDeleted, TopicWatch
 from .polling import BATCH_MAX, POLL_S, partition_of
 from .resets import ResetDetector
@@ -44,15 +46,24 @@ class Member:
         self._tolerates = tolerates
         self._watch = watch
         needed = {"group.id": group, "enable.auto.offset.store": False, "enable.partition.eof": True}
-        self._consumer = clients.consumer(servers, {"enable.auto.commit": True, "auto.offset.reset": reset}, needed)
+        self._commits = CheckedCommits(servers, watch) if watch else None
+        settings = {ENABLE: self._commits is None, "auto.offset.reset": reset}
+        self._consumer = clients.consumer(self._commits.servers if self._commits else servers, settings, needed)
         self._resets = ResetDetector(self._consumer, group, self._committed, on_deleted) if on_deleted else None
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
+        self._offsets: dict[TopicPartition, int] = {}
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None, /) -> None:
-        self._consumer.close()
+        commits = self._commits
+        self._commits = None  # `close` revokes the partitions
+        try:
+            if commits:
+                commits.commit_now(self._consumer)
+        finally:
+            self._consumer.close()
 
     def follow(
         self, topics: Sequence[str], ends: Mapping[TopicPartition, int] | None = None, quiet_s: float | None = None
@@ -65,16 +76,16 @@ class Member:
             self._consumer.subscribe(list(topics), on_assign=self._on_assign, on_revoke=self._on_revoke)
             last_s = time.monotonic()
             while quiet_s is None or time.monotonic() - last_s <= quiet_s:
+                if self._commits:
+                    self._commits.commit_if_due(self._consumer)
                 messages = self._consumer.consume(BATCH_MAX, POLL_S)
                 if self._watch and messages:
-                    self._watch.on_records()
+                    self._watch.check((message.topic() for message in messages), timeout_s=quiet_s or math.inf)
                 for message in self._resets.checked(messages) if self._resets else messages:
                     if self._is_wanted(message, ends):
                         yield message
                         last_s = time.monotonic()
                 if ends is not None and self.is_complete:
-                    if self._watch:
-                        self._watch.check()
                     return
 
     @property
@@ -82,9 +93,14 @@ class Member:
         """Whether the member has partitions, and has read them to their ends."""
         return self._unread == set()
 
+    @property
+    def offsets(self) -> Mapping[TopicPartition, int]:
+        """The next offset in each partition in which the member has processed something, or has reached the end."""
+        return self._offsets
+
     def done(self, message: Message) -> None:
         """Store this record as processed, so that the group's next commit is past it."""
-        self._store(message=message)
+        self._store(partition_of(message), (message.offset() or 0) + 1, message)
 
     def _committed(self, partitions: list[confluent_kafka.TopicPartition]) -> list[confluent_kafka.TopicPartition]:
         committed = self._consumer.committed(partitions, COMMITTED_S)
@@ -98,6 +114,8 @@ class Member:
         }
 
     def _on_revoke(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
+        if self._commits:
+            self._commits.commit_now(self._consumer)
         if self._resets:
             self._resets.forget(partitions)
         self._unread = (self._unread or set()) - {
@@ -116,19 +134,26 @@ class Member:
         if ends is None:
             has_position = self._resets is not None and self._resets.has_position(partition)
             if error is not None and (self._commits_ends or has_position):
-                self._store(offsets=[confluent_kafka.TopicPartition(*partition, offset)])  # behind the markers of transactions
+                self._store(partition, offset)  # behind the markers of transactions
             return error is None
         end = ends.get(partition, 0)  # a partition may be newer than the ends
         if offset + (error is None) >= end and self._unread is not None:
             self._unread.discard(partition)
         if error is not None and offset == end:  # behind the markers of transactions, so that the group has no lag
-            self._store(offsets=[confluent_kafka.TopicPartition(*partition, end)])
+            self._store(partition, end)
         return error is None and offset < end
 
-    def _store(self, **arguments: Any) -> None:
+    def _store(self, partition: TopicPartition, offset: int, last: Message | None = None) -> None:
+        """Store an offset for the next commit. `last` is the record before it, whose leader epoch is committed too."""
+        self._offsets[partition] = offset
+        if self._commits:
+            self._commits.on_stored(partition.topic)
         with clients.translated(self._servers):
             try:
-                self._consumer.store_offsets(**arguments)
+                if last is None:
+                    self._consumer.store_offsets(offsets=[confluent_kafka.TopicPartition(*partition, offset)])
+                else:
+                    self._consumer.store_offsets(message=last)
             except KafkaException as error:
                 # A rebalance may have given the partition to another member, which reads the record again.
                 if error.args[0].code() != KafkaError._STATE:

@@ -5,6 +5,7 @@ without one. So a partition is complete when a record, or librdkafka's notice of
 A notice of an earlier end completes nothing: a transaction may be open, or a new leader may know a lower high watermark.
 """
 
+import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import methodcaller
@@ -49,15 +50,21 @@ _error, _topic, _number = map(methodcaller, ("error", "topic", "partition"))
 
 
 class Batching(NamedTuple):
-    """The limits of one poll of a `Reader`. With `lingers`, it waits for more records after the first one."""
+    """The limits of one poll of a `Reader`. With `lingers`, it waits for more records after the first one.
+
+    After a poll with records, the next one waits up to `gather_s` for a full batch. That limits the rate of small polls.
+    """
 
     records_max: int = BATCH_MAX
     bytes_max: int = 2 << 20
     wait_s: float = POLL_S
     lingers: bool = False
+    gather_s: float = 0.0
 
 
+GATHER_S = 0.02  # for a reader that sends a request after each poll
 SMALL_BATCHES = Batching()
+WATCHED_BATCHES = Batching(10_000, 8 << 20, gather_s=GATHER_S)
 
 
 class Polled(NamedTuple):
@@ -86,7 +93,7 @@ class Reader:
         needed: Settings of librdkafka that the result depends on.
         tolerates: Selects errors that are ignored, so that librdkafka tries again. After OFFSET_OUT_OF_RANGE, it does so at
             the start of the log.
-        watch: Lets a pass stop if its topic is created again.
+        watch: Lets a pass stop if its topic is created again. That takes one request for each poll with records.
     """
 
     def __init__(
@@ -109,6 +116,8 @@ class Reader:
         self._ends: dict[TopicPartition, int] = {}  # of the partitions that are not complete
         self._positions: dict[TopicPartition, Position] = {}
         self._at_once = 8  # until the size of the records is known
+        self._is_busy = False  # the last poll had messages
+        self._check_s = QUIET_S  # how long a poll waits for the topic ids
 
     def __enter__(self) -> Self:
         return self
@@ -120,6 +129,11 @@ class Reader:
     def is_complete(self) -> bool:
         """Whether the current pass has reached the end of each of its spans."""
         return not self._ends
+
+    @property
+    def offsets(self) -> dict[TopicPartition, int]:
+        """The next offset in each partition of the pass. It is negative while it is not known."""
+        return {partition: position.offset for partition, position in self._positions.items()}
 
     def span_of(self, partition: TopicPartition) -> Span:
         """Request the range of offsets that this reader can read now in a partition.
@@ -158,11 +172,10 @@ class Reader:
     ) -> Iterator[list[Message]]:
         """Assign the spans, and yield the records of each poll until all are complete, or none arrives for `quiet_s`."""
         self.assign(wanted)
+        self._check_s = math.inf if quiet_s is None else quiet_s
         last_s = time.monotonic()
         while self._ends and not self._is_idle(last_s, quiet_s):
             polled = self.poll()
-            if self._watch and polled.records:
-                self._watch.on_records()
             yield polled.records  # before an error at a gap, because the positions are past them
             for gap in polled.gaps.values():
                 if gap.partition in self._ends:  # the caller may have removed it
@@ -225,6 +238,8 @@ class Reader:
             records = self._take()
             if events := list(filter(_error, records)):
                 records = [record for record in records if record.error() is None]
+            if self._watch and records:
+                self._watch.check(map(_topic, records), timeout_s=self._check_s)
             polled = self._on_records(records)
             for event in events:
                 self._on_event(event, polled)
@@ -243,11 +258,14 @@ class Reader:
 
     def _take(self) -> list[Message]:
         """Take a batch from librdkafka. `consume` waits until it has its whole number of messages."""
-        records_max, bytes_max, wait_s, lingers = self._batching
+        records_max, bytes_max, wait_s, lingers, gather_s = self._batching
         if lingers:
             messages = self._consumer.consume(self._at_once, wait_s)
+        elif gather_s and self._is_busy:
+            messages = self._consumer.consume(self._at_once, gather_s)
         else:
             messages = self._consumer.consume(self._at_once, 0) or self._consumer.consume(1, wait_s)
+        self._is_busy = bool(messages)
         if messages:
             self._at_once = max(1, min(records_max, 4 * self._at_once, bytes_max // (1 + max(map(len, messages)))))
         return messages

@@ -32,7 +32,6 @@ from quorumlog.clients.once.base import (
     RETRY_S,
     BaseConsumer,
     Errors,
-    Interval,
     Start,
     Stop,
     collect_error,
@@ -49,7 +48,6 @@ from quorumlog.clients.once.ownership import Claim, Partition
 from quorumlog.clients.once.stores import OffsetStore, store_for
 
 REQUEST_TIMEOUT_S = 10.0
-TOPICS_EVERY_S = 5.0  # between two requests for the topic ids, while records arrive
 
 Handler = Callable[[Any, Sequence[Message]], object]
 REFUSALS = {
@@ -149,13 +147,11 @@ class Consumer(BaseConsumer):
         super().__init__(group, start, by_event_id, remember, records_max, retry_s)
         self._write_guard = WriteGuard(refuses=refuse_other_writes is not False)
         self._rebalances = 0
-        self._has_read = False  # since the last request for the topic ids
         self._store: OffsetStore = store_for(database, remember)
         merged = settings_of(settings, group)
         self._is_cooperative = is_cooperative(merged)
         self._consumer = confluent_kafka.Consumer(merged)
         self._histories = Histories(merged)
-        self._topic_checks = Interval(TOPICS_EVERY_S)
         self._store.prepare()
         self._is_open = True
         self._consumer.subscribe(list(topics), on_assign=self._on_assign, on_revoke=self._on_revoke, on_lost=self._on_revoke)
@@ -235,10 +231,7 @@ class Consumer(BaseConsumer):
     def _process_all(self, waiting: dict[Partition, list[Message]], handle: Handler) -> int:
         """Process each partition's messages and remove them from `waiting`. Return the number of committed records."""
         self._raise_failure()
-        self._has_read |= bool(waiting)
-        if self._has_read and self._topic_checks.has_passed():
-            self._has_read = False
-            self._notice_other_topics()
+        self._confirm_topics(waiting)
         count = 0
         while waiting:
             partition = next(iter(waiting))
@@ -295,18 +288,18 @@ class Consumer(BaseConsumer):
             with suppress_transient_errors():
                 self._ownership.on_offsets(self._store.offsets(self._group), time.monotonic())
 
-    def _notice_other_topics(self) -> None:
-        """Pause the partitions whose topic id has changed, so that their next claim checks the position again.
+    def _confirm_topics(self, polled: Iterable[Partition]) -> None:
+        """Pause the polled partitions whose topic may have another id now, so that their next claim checks the position again.
 
         librdkafka detects a truncation, but identifies a topic only by its name.
         """
-        claims = self._ownership.claims()
+        claims = [claim for claim in map(self._ownership.claim_of, polled) if claim]
         ids = {}
         for topic in sorted({claim.partition[0] for claim in claims}):
             with contextlib.suppress(AdminError):
                 ids[topic] = self._histories.topic_id(topic)
         for claim in claims:
-            if ids.get(claim.partition[0]) not in (None, claim.last_known.topic_id):
+            if ids.get(claim.partition[0]) != claim.last_known.topic_id:
                 self._set_aside(claim.partition)
 
     def _claim_again(self) -> None:

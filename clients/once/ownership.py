@@ -74,9 +74,6 @@ class Ownership:
         """Return the claim of a partition, or None if it is waiting or not assigned. Its records must then be dropped."""
         return self._claims.get(partition)
 
-    def claims(self) -> list[Claim]:
-        return list(self._claims.values())
-
     def on_claimed(self, claim: Claim) -> None:
         self._waiting.pop(claim.partition, None)
         self._claims[claim.partition] = claim

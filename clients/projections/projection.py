@@ -23,6 +23,7 @@ from confluent_kafka import KafkaException, Message
 from sqlalchemy import Connection, Constraint, Engine, Index, MetaData, Table
 from sqlalchemy.exc import DBAPIError
 
+from quorumlog.admin.records.continuity import TopicReplaced
 from quorumlog.admin.retry import persist
 from quorumlog.admin.rewinds import PROJECTION_NOTE
 from quorumlog.clients.once import Consumer, create_tables, offsets_of
@@ -111,7 +112,7 @@ class Projection:
         with _ProjectionConsumer(self.consumer, self.topics, engine, settings, records_max=records_max) as consumer:
             while stop is None or not stop.is_set():
                 consumer.step(lambda connection, records: self._fill(connection, self.tables, records), timeout_s=CHECK_S)
-                if not build.is_over and time.monotonic() >= check_at:
+                if not build.is_over and consumer.has_joined and time.monotonic() >= check_at:
                     progress = build.check(time.monotonic())
                     check_at = time.monotonic() + CHECK_S
                     if on_progress:
@@ -142,6 +143,11 @@ class _ProjectionConsumer(Consumer):
 
     _note = PROJECTION_NOTE
 
+    @property
+    def has_joined(self) -> bool:
+        """Whether it has got an assignment, and so has compared the stored positions with the cluster's topics."""
+        return self._rebalances > 0
+
 
 class _Build:
     """A monitor that detects when a projection's version has caught up with its topics, and switches readers to it."""
@@ -150,6 +156,7 @@ class _Build:
         self._projection = projection
         self._engine = engine
         self._topics = [TopicInspector(topic, settings) for topic in projection.topics]
+        self._topic_ids: dict[str, str] = {}  # at the beginning
         self._samples: list[tuple[float, dict[TopicAndPartition, int]]] = []
         self._progress = Progress(0, 0, is_live=False)
         self._succeeded_at = time.monotonic()
@@ -161,6 +168,7 @@ class _Build:
         projection = self._projection
 
         def begin() -> None:
+            self._topic_ids = {client.topic: client.topic_id() for client in self._topics}
             starts = {client.topic: client.starts() for client in self._topics}
             versions.begin(self._engine, projection.name, projection.version, starts, allow_partial=projection.allow_partial)
 
@@ -189,10 +197,18 @@ class _Build:
         with self._engine.begin() as connection:
             positions = offsets_of(connection, self._projection.consumer)
         if any(has_reached(positions, sampled) for _, sampled in self._samples):
+            self._require_same_topics()
             versions.finish(self._engine, self._projection.name, self._projection.version)
             self.is_over = True
         done = sum(min(positions.get(tp, 0), end) for tp, end in ends.items())
         return Progress(done, sum(ends.values()), self.is_over)
+
+    def _require_same_topics(self) -> None:
+        """Raise ProjectionError if a topic was created again. The positions in the old one may have reached its ends."""
+        for client in self._topics:
+            if client.topic_id() != self._topic_ids[client.topic]:
+                remedy = f"Drop version {self._projection.version} of {self._projection.name}, and build it again"
+                raise ProjectionError(TopicReplaced(client.topic).with_remedy(remedy, {}))
 
 
 def has_reached(positions: Mapping[TopicAndPartition, int], ends: Mapping[TopicAndPartition, int]) -> bool:

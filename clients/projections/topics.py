@@ -71,9 +71,13 @@ class TopicInspector:
         request = self._client.describe_topics(TopicCollection([self.topic]), request_timeout=TIMEOUT_S)
         return request[self.topic].result(2 * TIMEOUT_S)
 
+    def topic_id(self) -> str:
+        """Request the topic's id. It is empty if the cluster does not say it."""
+        return str(self._described().topic_id or "")
+
     def info(self) -> TopicInfo:
         """Request the topic's id and `delete.retention.ms`. Assume Kafka's default if the settings cannot be read."""
-        topic_id = str(self._described().topic_id or "")
+        topic_id = self.topic_id()
         resource = ConfigResource(ConfigResource.Type.TOPIC, self.topic)
         try:
             settings = self._client.describe_configs([resource], request_timeout=TIMEOUT_S)[resource].result(2 * TIMEOUT_S)

@@ -20,7 +20,7 @@ from confluent_kafka import KafkaError, KafkaException
 from quorumlog.admin import AdminError, NotFound, TopicPartition, Unavailable
 from quorumlog.admin.records.history import Diverged, StoredPosition
 from quorumlog.admin.records.positions import START, Span
-from quorumlog.admin.records.reading import Batching, Polled, Reader
+from quorumlog.admin.records.reading import GATHER_S, Batching, Polled, Reader
 from quorumlog.admin.records.tombstones import may_be_purged
 from quorumlog.clients.histories import Histories
 from quorumlog.clients.projections.entries import Change, Entries, MemoryEntries, ViewError, decoded, open_entries
@@ -28,7 +28,7 @@ from quorumlog.clients.projections.topics import TopicEnds, TopicInfo, TopicInsp
 
 MEMORY_BYTES_MAX = 2**30
 TIMEOUT_S = 30.0
-BATCHING = Batching(5000, 16 << 20, wait_s=0.1)  # between two transactions
+BATCHING = Batching(5000, 16 << 20, wait_s=0.1, gather_s=GATHER_S)  # between two transactions
 SETTINGS = {"group.id": "quorumlog-view", "fetch.wait.max.ms": 500}  # a view is idle most of the time
 NEEDED = {"enable.auto.commit": False, "auto.offset.reset": "error"}
 REFRESH_S = 60.0  # between two checks for new partitions, and whether the end is still reached. Less if tombstones stay briefly.
@@ -216,8 +216,7 @@ class View[Value_co](Mapping[str, Value_co]):
         Raises Unavailable if that is not known yet.
         """
         entries = self._entries
-        topic_id = base64.urlsafe_b64decode(self._entries.topic_id + "==").hex()
-        stored = {number: position_in(entries, number)._replace(topic_id=topic_id) for number in entries.positions}
+        stored = {number: position_in(entries, number)._replace(topic_id=topic_id_of(entries)) for number in entries.positions}
         with closing(Histories(self._settings)) as histories:
             outcomes = histories.resume(self._topic, stored)
         positions = {}
@@ -244,12 +243,16 @@ class View[Value_co](Mapping[str, Value_co]):
         """Apply records until the view is closed, or must be built anew."""
         ends = retry_until_closing(self._topics.ends, self._closing)
         self._settings = self._topics.with_known_nodes(self._settings)
-        with Reader(self._settings, SETTINGS, needed=NEEDED, batching=BATCHING, tolerates=is_transient) as reader:
+        with (
+            closing(Histories(self._settings)) as histories,
+            Reader(self._settings, SETTINGS, needed=NEEDED, batching=BATCHING, tolerates=is_transient) as reader,
+        ):
             reader.assign(self._spans(entries, ends))
             refresh_at = time.monotonic() + self._refresh_s
             deleted: dict[str, int] | None = {}  # while the view loads, partitions arrive in any order
             while not self._closing.is_set():
-                if (polled := reader.poll()).gaps:
+                polled = reader.poll()
+                if polled.gaps or (has_advanced(entries, polled) and not self._is_same_topic(entries, histories)):
                     return
                 self._apply(entries, polled, deleted)
                 if deleted is not None and ends.are_reached(entries.positions):
@@ -260,6 +263,22 @@ class View[Value_co](Mapping[str, Value_co]):
                     ends = self._refresh(reader, entries, ends)
                     if is_outdated(entries, self._info):
                         return
+
+    def _is_same_topic(self, entries: Entries, histories: Histories) -> bool:
+        """Wait until the cluster names the topic's id, and return whether it is that of the entries.
+
+        Call it after reading: librdkafka knows a topic only by its name, and continues at the same offsets in a new one.
+        """
+
+        def request() -> str:
+            try:
+                return histories.topic_id(self._topic)
+            except AdminError as error:
+                if error.is_not_permitted:
+                    raise
+                raise Unavailable(str(error)) from error  # a deleted topic may return
+
+        return not entries.topic_id or retry_until_closing(request, self._closing) == topic_id_of(entries)
 
     def _spans(self, entries: Entries, ends: TopicEnds) -> dict[TopicPartition, Span]:
         return {TopicPartition(self._topic, number): position_in(entries, number).rest() for number in ends.offsets}
@@ -319,6 +338,16 @@ class _Values[Value_co](ValuesView[Value_co]):
 
     def __iter__(self) -> Iterator[Value_co]:
         return (value for _, value in self._mapping._present())
+
+
+def topic_id_of(entries: Entries) -> str:
+    """Return the id of the topic from which the entries were read, in hexadecimal."""
+    return base64.urlsafe_b64decode(entries.topic_id + "==").hex()
+
+
+def has_advanced(entries: Entries, polled: Polled) -> bool:
+    """Return whether a poll has gone beyond the positions of the entries."""
+    return any(position.offset != entries.positions.get(tp.partition) for tp, position in polled.positions.items())
 
 
 def position_in(entries: Entries, partition: int) -> StoredPosition:

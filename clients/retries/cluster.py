@@ -4,6 +4,7 @@ One consumer is a member of the group and subscribes to the source topics. A sec
 that the group assigns belong those with the same number. So they always have the same owner, whatever the assignor does.
 """
 
+import contextlib
 import math
 import time
 from collections import deque
@@ -26,7 +27,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 from quorumlog.admin import AdminError
 from quorumlog.admin import TopicPartition as Partition
 from quorumlog.admin.records.clients import sentence, with_known_nodes
-from quorumlog.admin.records.continuity import RecordsDeleted, TopicWatch
+from quorumlog.admin.records.continuity import RecordsDeleted, TopicReplaced, TopicWatch
 from quorumlog.admin.records.headers import UnreadableHeaders, headers_of
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.records.reading import Reader, partition_of
@@ -42,6 +43,7 @@ from quorumlog.clients.retries.worker import ChainId, GroupOffset, OpenedChain, 
 REQUEST_TIMEOUT_S = 10.0
 LATEST = OffsetSpec.latest()
 START_TIMEOUT_S = 60.0
+TOPIC_IDS_TIMEOUT_S = 3.0  # within a transaction
 MEMBERSHIP_POLL_S = 0.2
 SCAN_TIMEOUT_S = 60.0
 DELETION_PAUSE_S = 1800.0  # an idle worker commits its offsets again every hour
@@ -89,7 +91,11 @@ class KafkaCluster:
         common = _without(config, *CONSUMER_ONLY)
         connection = _without(common, "transactional.id")
         self._histories = Histories(connection)
-        self._watch = persist(lambda: TopicWatch(self._topic_ids, topics), START_TIMEOUT_S)
+        retry_topics = [
+            retry_topic(group, name, level) for name, source in self._sources.items() for level in range(1, source.levels + 1)
+        ]
+        self._watch = persist(lambda: TopicWatch(self._topic_ids, [*topics, *retry_topics]), START_TIMEOUT_S)
+        self._replaced: TopicReplaced | None = None  # the next poll raises it, because a commit may run in a callback
         membership = _without(config, "transactional.id")
         self._source = Consumer({"auto.offset.reset": "earliest", **membership, **FIXED, "group.id": group})
         self._reading = {**connection, **FIXED, "group.id": group, "auto.offset.reset": "earliest"}
@@ -98,7 +104,7 @@ class KafkaCluster:
         self._retry_resets = ResetDetector(self._retries, group, self._awaited_commits, self._on_deleted, is_transactional=True)
         name = config.get("group.instance.id") or uuid4().hex
         transactional = {"transactional.id": f"{group}.retries.{name}", **common}
-        self._transactions = TransactionalProducer(transactional, self._committed)
+        self._transactions = TransactionalProducer(transactional, self._committed, self._confirm_topics)
         self._paused: set[Spot] = set()
         self._early: deque[ConsumedRecord] = deque()  # received while they could not be handled
         self._is_source_next = False
@@ -176,13 +182,16 @@ class KafkaCluster:
 
         Raises RetriesError for a permanent error, and at a gap.
         """
+        self._raise_if_replaced()
         resets = self._source_resets if consumer is self._source else self._retry_resets
         while (polled := consumer.poll(timeout_s)) is not None:
             timeout_s = 0
             try:
-                self._watch.on_records()
                 message = next(resets.checked([polled]), None)
             except AdminError as gap:
+                with contextlib.suppress(Unready):  # a new topic looks like a gap
+                    self._confirm_topics([TopicPartition(*partition_of(polled))])
+                self._raise_if_replaced()
                 raise RetriesError(str(gap)) from gap
             if message is None:
                 continue
@@ -199,6 +208,20 @@ class KafkaCluster:
         if not self._skip_deleted:
             raise RetriesError(deleted.with_remedies("Handler(skip_deleted=True)")) from deleted
         log.warning("%s", deleted)
+
+    def _confirm_topics(self, partitions: Sequence[TopicPartition]) -> None:
+        """Raise Unready unless the topics of these partitions still have the ids that they had at the start."""
+        try:
+            self._watch.check((tp.topic for tp in partitions), timeout_s=TOPIC_IDS_TIMEOUT_S)
+        except AdminError as error:
+            if isinstance(error, TopicReplaced):
+                self._replaced = error
+            raise Unready(str(error)) from error
+
+    def _raise_if_replaced(self) -> None:
+        if self._replaced:
+            remedy = "The group has no offsets in the new topic. To handle its records, start the service again"
+            raise RetriesError(self._replaced.with_remedy(remedy, {})) from self._replaced
 
     def _topic_ids(self, topics: Sequence[str]) -> dict[str, str]:
         return {topic: self._histories.topic_id(topic) for topic in topics}

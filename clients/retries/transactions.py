@@ -46,15 +46,20 @@ FINAL = {
 }
 
 Committed = Callable[[Sequence[TopicPartition]], Sequence[TopicPartition]]
+Confirm = Callable[[Sequence[TopicPartition]], None]
 
 
 class TransactionalProducer:
     """The transactional producer of one member."""
 
-    def __init__(self, settings: Mapping[str, Any], committed: Committed) -> None:
-        """Configure the producer. `committed` fetches the committed offsets of partitions, and may raise KafkaException."""
+    def __init__(self, settings: Mapping[str, Any], committed: Committed, confirm: Confirm) -> None:
+        """Configure the producer. `committed` fetches the committed offsets of partitions, and may raise KafkaException.
+
+        `confirm` raises Unready unless the topics of these offsets are those that were read.
+        """
         self._settings = {**SETTINGS, **settings}
         self._committed = committed
+        self._confirm = confirm
         self._producer: Producer | None = None
         self._is_in_doubt = False
 
@@ -74,6 +79,11 @@ class TransactionalProducer:
                 producer.abort_transaction(TIMEOUT_S)
                 return self.commit(outputs, offsets, group) if self._adapt(refused) else refused
             producer.send_offsets_to_transaction(list(offsets), group, TIMEOUT_S)
+            try:
+                self._confirm(offsets)  # the coordinator has taken them by the names of their topics
+            except Unready:
+                producer.abort_transaction(TIMEOUT_S)
+                raise
             self._is_in_doubt = True
             producer.commit_transaction(TIMEOUT_S)
             self._is_in_doubt = False

@@ -4,7 +4,7 @@ import pytest
 from confluent_kafka import Producer
 
 from quorumlog.admin import Admin, TopicPartition, Unavailable
-from quorumlog.admin.records import continuity, gapless
+from quorumlog.admin.records import gapless
 from quorumlog.admin.records.continuity import Position, RecordsDeleted, RecordsLost, TopicReplaced, TopicWatch
 from quorumlog.admin.records.positions import ENDLESS, Span
 from quorumlog.admin.records.reading import Polled, Reader
@@ -113,8 +113,7 @@ def test_a_copy_has_its_last_records_if_a_gap_completes_it(admin, gap_with_recor
     assert reading.deleted == [(TopicPartition(gap_with_records, 1), range(2))]
 
 
-def test_an_endless_pass_stops_if_its_topic_is_created_again(cluster, admin, monkeypatch):
-    monkeypatch.setattr(continuity, "TOPICS_EVERY_S", 0.0)
+def test_an_endless_pass_stops_if_its_topic_is_created_again(cluster, admin):
     partition = fill(cluster, cluster.create_topic(), 3)
     watch = TopicWatch.of(admin, [partition.topic])
     cluster.delete_topic(partition.topic)

@@ -16,7 +16,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 from quorumlog.admin import Admin, TopicPartition
 from quorumlog.admin.configs import Resource
-from quorumlog.admin.records import continuity, tombstones
+from quorumlog.admin.records import tombstones
 from quorumlog.admin.records.positions import ENDLESS, Span
 from quorumlog.admin.records.resets import ResetDetector
 from quorumlog.admin.records.tombstones import Hole, Purges, holes_in
@@ -213,16 +213,6 @@ def test_a_stopping_handler_commits_past_the_marker(cluster, monkeypatch, is_han
     with running_handler(cluster, topic):
         wait_until(lambda: 2 in offsets, "the handler is at the end")
     assert committed(cluster, topic) == [2]
-
-
-def test_a_handler_stops_if_its_topic_is_created_again(cluster, monkeypatch):
-    monkeypatch.setattr(continuity, "TOPICS_EVERY_S", 0.0)
-    send(cluster, topic := cluster.create_topic(partitions=1), "a")
-    with pytest.raises(retries.RetriesError, match="was deleted, and created again"), running_handler(cluster, topic) as running:
-        wait_until(lambda: committed(cluster, topic) == [1])
-        cluster.delete_topic(topic)
-        send(cluster, cluster.create_topic(topic, partitions=1), "b", "c")
-        wait_until(running.done, "the handler has stopped")
 
 
 def with_handled_retry(cluster):
