@@ -73,6 +73,16 @@ def steps_of(image: Image, topic: str) -> tuple[Step, ...]:
     return () if settings is None else parse_steps(settings.get(GROWTH, ""))
 
 
+def open_step(steps: Sequence[Step]) -> Step | None:
+    """Return the step of a growth that is not finished, or None."""
+    return steps[-1] if steps and steps[-1].ends is None else None
+
+
+def finishing_command(topic: str, count: int) -> str:
+    """Return the command that finishes an open step to `count` partitions."""
+    return f"quorumlog topics grow {topic} {count} --keep-order"
+
+
 def truncated_steps(steps: Iterable[Step], log_ends: Mapping[int, Offset]) -> tuple[Step, ...]:
     """Return the steps with each parent's end offset capped at its log end, after the partitions have lost records.
 

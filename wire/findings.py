@@ -55,6 +55,7 @@ class Check(Enum):
     HIDDEN_PARTITIONS = "hidden-partitions", CRITICAL  # only for a client that does not see them in the metadata
     HIDDEN_TOPICS = "hidden-topics", WARNING  # likewise
     LOST_REPLICAS = "lost-replicas", WARNING
+    OPEN_GROWTH = "open-growth", WARNING
     DELETED_JOBS = "deleted-jobs", WARNING
     ABANDONED_QUEUE = "abandoned-queue", WARNING
     STALLED_COMPACTION = "stalled-compaction", WARNING

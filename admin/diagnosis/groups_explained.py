@@ -7,16 +7,16 @@ from typing import Any
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError
-from quorumlog.admin.growth.readers import withheld
+from quorumlog.admin.growth.readers import open_growths, withheld
 from quorumlog.admin.retry import poll
 from quorumlog.admin.shares import SHARE
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
 from .commits import committed_place, java_hash, read_commits
-from .findings import Finding
+from .findings import Finding, by_severity
 from .groups import Description, Owner, PartitionLag, describe_with_logs, known_offsets, lag_of, look_ahead, unread_offsets
-from .groups_findings import STUCK_S, TimedGroup, TimedLag, TimedOwner, growth_reasons, reasons
+from .groups_findings import STUCK_S, TimedGroup, TimedLag, TimedOwner, growth_reasons, reasons, unfinished_growth
 from .shares import share_reasons
 
 __all__ = ["Explanation", "committed_place", "explain_group", "java_hash"]
@@ -101,7 +101,17 @@ def _explain(admin: Admin, group: str) -> Explanation:
         findings = [*growth_reasons(report, waiting), *share_reasons(report, admin.shares.deliveries(group), settings)]
     else:
         findings = reasons(report, waiting)
+    if not members and (growths := _open_growths(admin, partitions)):
+        findings = by_severity([*growths, *(finding for finding in findings if finding.severity != "ok")])
     return Explanation([finding.text for finding in findings], report, findings)
+
+
+def _open_growths(admin: Admin, partitions: Sequence[TimedLag]) -> list[Finding]:
+    """Find the unfinished growths of a group's topics. Without members, it lists only partitions in which it has committed."""
+    return [
+        unfinished_growth(topic, step.after, [TopicPartition(topic, child) for child in step.children])
+        for topic, step in open_growths(admin, {row.topic for row in partitions}).items()
+    ]
 
 
 def _with_sums(member: Owner, partitions: Sequence[TimedLag]) -> TimedOwner:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 
 from quorumlog.admin.units import age
 from quorumlog.admin.wording import amount, join_limited
+from quorumlog.metadata.growth import finishing_command
 from quorumlog.wire.ids import TopicPartition
 
 from .findings import Finding, Severity, by_severity
@@ -187,11 +188,17 @@ def growth_reasons(group: TimedGroup, withheld: Mapping[TopicPartition, bool]) -
     rows = [row for row in group.partitions if row.place in withheld]
     if growing := [row for row in rows if withheld[row.place]]:
         topic = growing[0].topic
-        observed = f"No group gets {_named(growing)} until the growth of {topic} is finished."
-        command = f"quorumlog topics grow {topic} {sum(row.topic == topic for row in group.partitions)} --keep-order"
-        return [_about(growing, Finding("growth", "warning", observed, advice="If it has stopped, finish it.", command=command))]
+        count = sum(row.topic == topic for row in group.partitions)
+        return [unfinished_growth(topic, count, [row.place for row in growing if row.topic == topic])]
     observed = f"The group gets {_named(rows)} when it has committed the earlier records of their keys in the old partitions."
     return [_about(rows, Finding("growth", "info", observed))] if rows else []
+
+
+def unfinished_growth(topic: str, count: int, children: Sequence[TopicPartition]) -> Finding:
+    """Return the finding about the new partitions of a topic whose growth to `count` partitions is open."""
+    observed = f"No group gets {join_limited(children, NAMED_MAX)} until the growth of {topic} is finished."
+    advice = "If it has stopped, finish it."
+    return Finding("growth", "warning", observed, advice=advice, command=finishing_command(topic, count), partitions=children)
 
 
 # --- findings about offsets

@@ -13,6 +13,7 @@ from quorumlog.admin.errors import InvalidInput
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.records.positions import Span, spans
 from quorumlog.admin.records.reading import Reader, low_memory_settings
+from quorumlog.metadata.growth import finishing_command
 from quorumlog.wire.ids import TopicPartition
 
 from .readers import Waiting, waiting_groups
@@ -66,7 +67,7 @@ def check_order(admin: Admin, topic: str, observer: Observer = SILENT) -> Order:
     step = steps[-1]
     servers = replace(admin.servers, tuning=())
     if step.ends is None:
-        raise InvalidInput(f"{topic} is still growing; finish with `quorumlog topics grow {topic} {step.after} --keep-order`")
+        raise InvalidInput(f"{topic} is still growing; finish with `{finishing_command(topic, step.after)}`")
     with Reader(servers, low_memory_settings(servers)) as reader:
         children = spans(admin, described.places(step.children))
         moved, is_complete = _first_times(_keyed(reader, children, "new partitions", observer))

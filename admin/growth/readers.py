@@ -6,9 +6,11 @@ from dataclasses import dataclass
 from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.diagnosis.groups import PartitionLag, overview
-from quorumlog.admin.errors import partly
+from quorumlog.admin.errors import AdminError, partly
+from quorumlog.admin.records.positions import Span
 from quorumlog.admin.shares import SHARE
-from quorumlog.metadata.growth import GROWTH, Step, parse_steps, waiting_children
+from quorumlog.admin.wording import join_limited
+from quorumlog.metadata.growth import GROWTH, Step, finishing_command, open_step, parse_steps, waiting_children
 from quorumlog.wire.ids import TopicPartition
 
 ORDERING = "share.ordering"
@@ -50,15 +52,39 @@ def withheld(admin: Admin, rows: Collection[PartitionLag]) -> dict[TopicPartitio
 
     Topics whose settings cannot be read are skipped.
     """
-    topics = sorted({row.topic for row in rows if row.member is None})
-    described, _ = partly(lambda: admin.configs.describe_all(map(Resource.topic, topics), [GROWTH]))
     is_open = {}
-    for topic, settings in described.items():
-        steps = parse_steps(settings[GROWTH].value or "") if GROWTH in settings else ()
-        committed = {row.partition: row.committed for row in rows if row.topic == topic.name}
+    for topic, steps in _visible_steps(admin, {row.topic for row in rows if row.member is None}).items():
+        committed = {row.partition: row.committed for row in rows if row.topic == topic}
         for child in waiting_children(steps, committed.get, len(committed)):
-            is_open[TopicPartition(topic.name, child)] = steps[-1].ends is None
+            is_open[TopicPartition(topic, child)] = steps[-1].ends is None
     return {row.place: is_open[row.place] for row in rows if row.member is None and row.place in is_open}
+
+
+def open_growths(admin: Admin, topics: Collection[str]) -> dict[str, Step]:
+    """Return the open step of each of these topics that has one. Topics whose settings cannot be read are skipped."""
+    return {topic: step for topic, steps in _visible_steps(admin, topics).items() if (step := open_step(steps))}
+
+
+def left_unread(admin: Admin, group: str, others: Mapping[TopicPartition, Span]) -> list[TopicPartition]:
+    """Return the partitions that a member has not got, in which the group has records to read, and which no other member reads.
+
+    Call it as a member. Raises AdminError, also if a growth that is not finished withholds such records.
+    """
+    committed = admin.groups.offsets(group)
+    unread = [partition for partition, span in sorted(others.items()) if committed.get(partition, span.start) < span.end]
+    for topic, step in open_growths(admin, {partition.topic for partition in unread}).items():
+        if children := [partition for partition in unread if partition.topic == topic and partition.partition in step.children]:
+            raise AdminError(
+                f"no group gets the records of {join_limited(children)} until the growth of {topic} is finished. "
+                f"If it has stopped, run `{finishing_command(topic, step.after)}`"
+            )
+    return unread if unread and len(admin.groups.describe(group).members) <= 1 else []
+
+
+def _visible_steps(admin: Admin, topics: Collection[str]) -> dict[str, tuple[Step, ...]]:
+    """Return the steps of those of the topics whose settings the user may read."""
+    described, _ = partly(lambda: admin.configs.describe_all(map(Resource.topic, sorted(topics)), [GROWTH]))
+    return {topic.name: parse_steps(settings[GROWTH].value or "") for topic, settings in described.items() if GROWTH in settings}
 
 
 def _unread(steps: Sequence[Step], waiting: Collection[int], rows: Mapping[int, PartitionLag]) -> int:

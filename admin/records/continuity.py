@@ -24,6 +24,8 @@ from quorumlog.admin.retry import persist
 from quorumlog.admin.wording import join_limited
 from quorumlog.wire.ids import TopicPartition
 
+from .positions import ENDLESS, Span
+
 OUT_OF_RANGE = {KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._LOG_TRUNCATION}
 UNKNOWN = {
     KafkaError.UNKNOWN_TOPIC_OR_PART,
@@ -107,6 +109,12 @@ def explain(partition: TopicPartition, offset: int, *, start: int, end: int) -> 
     if offset < start:
         return RecordsDeleted(partition, range(offset, start))
     return RecordsLost(partition, offset, start=start, end=end)
+
+
+def deleted_since(offset: int, wanted: Mapping[TopicPartition, Span], *, until: int = ENDLESS) -> list[RecordsDeleted]:
+    """Return the gaps between an offset that a user has named, and the later starts to which `spans` has resolved it."""
+    gaps = ((partition, range(offset, min(span.start, until))) for partition, span in wanted.items())
+    return [RecordsDeleted(partition, offsets) for partition, offsets in gaps if offsets]
 
 
 def reset_command(group: str, partition: TopicPartition, to: str) -> str:

@@ -13,11 +13,13 @@ from quorumlog.admin.wording import counted
 from quorumlog.metadata.configs.topic import SCRUB_REQUEST
 from quorumlog.metadata.features.compaction import COMPACTION_REQUEST
 from quorumlog.metadata.growth import GROWTH
+from quorumlog.wire.ids import TopicPartition
 
 from . import targets
 from .ages import age_limit_ms, why_too_old
+from .continuity import deleted_since
 from .gapless import TopicReading, stable_spans
-from .positions import EARLIEST, Goal, Span
+from .positions import EARLIEST, Exactly, Goal, Span
 from .renumbering import Numbering, Translate, with_translated_notes
 
 __all__ = ["SameTopic", "copy_topic"]
@@ -55,6 +57,9 @@ def copy_topic(
     may_be_compacted = is_compacted or settings is None
     begun_at = time.time()
     wanted = stable_spans(admin, topic, observer.notify, start)
+    if isinstance(start, Exactly):
+        gaps = deleted_since(start.offset, {TopicPartition(topic, number): span for number, span in wanted.items()})
+        require_consent([str(gap) for gap in gaps], is_given=allows_loss, outcome="nothing was copied")
     count = 0
     numberings: dict[int, Numbering] = {}
 

@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from types import TracebackType
 from typing import Self
 
@@ -52,6 +52,7 @@ class Member:
         self._resets = ResetDetector(self._consumer, group, self._committed, on_deleted) if on_deleted else None
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
         self._offsets: dict[TopicPartition, int] = {}
+        self._partitions = set[TopicPartition]()
 
     def __enter__(self) -> Self:
         return self
@@ -94,6 +95,11 @@ class Member:
         return self._unread == set()
 
     @property
+    def partitions(self) -> Set[TopicPartition]:
+        """The partitions that the member has, or has had."""
+        return self._partitions
+
+    @property
     def offsets(self) -> Mapping[TopicPartition, int]:
         """The next offset in each partition in which the member has processed something, or has reached the end."""
         return self._offsets
@@ -109,9 +115,9 @@ class Member:
         return committed
 
     def _on_assign(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
-        self._unread = (self._unread or set()) | {
-            TopicPartition(partition.topic, partition.partition) for partition in partitions
-        }
+        assigned = {TopicPartition(partition.topic, partition.partition) for partition in partitions}
+        self._partitions |= assigned
+        self._unread = (self._unread or set()) | assigned
 
     def _on_revoke(self, _consumer: object, partitions: Sequence[confluent_kafka.TopicPartition]) -> None:
         if self._commits:

@@ -213,3 +213,22 @@ def test_a_second_growth_detects_the_partitioner_from_records_since_the_first(cl
     assert grow(*again)["partitioner"] is None
     send(cluster, topic, b"new")
     assert grow(*again)["partitioner"] == str(CRC32)
+
+
+@pytest.mark.slow
+def test_an_unfinished_growth_is_named_and_a_group_then_reads_everything(cluster, admin, run, grow, topic):
+    at = ("-b", cluster.bootstrap_servers)
+    consume = ("consume", topic, "--group", topic, "-e", "--format", "{value}", *at)
+    begin_growth(admin, topic, 4)
+    send(cluster, topic, b"new")
+    remedy = f"`quorumlog topics grow {topic} 4 --keep-order`"
+    first = run(*consume)
+    assert first.exit_code == 1 and remedy in first.stderr
+    assert remedy in run("groups", "explain", topic, *at).output
+    assert remedy in run("cluster", "health", *at).output
+    send(cluster, topic, b"newer")
+    grow(topic, *IN_ORDER)
+    second = run(*consume)
+    assert second.exit_code == 0, second.output
+    assert len((first.stdout + second.stdout).split()) == 3 * len(KEYS)
+    assert remedy not in run("cluster", "health", *at).output

@@ -130,6 +130,18 @@ def test_the_error_at_a_deleted_marker_names_the_reset_that_passes_it(cluster):
     assert run_consume(cluster, topic, "-e").stdout == "b\n"
 
 
+def test_an_offset_before_the_start_of_the_log_is_a_gap(cluster):
+    send(cluster, topic := cluster.create_topic(partitions=1), "a", "b", "c", "d")
+    delete_before(cluster, topic, 3)
+    words = ("consume", topic, "--format", "{value}", "--from")
+    for limit in (["-e"], ["--max", 1]):
+        assert "deleted offsets 1 to 2 before they were read; --skip-deleted" in run(cluster, *words, 1, *limit, status=1).stderr
+    assert "offsets 1 to 1 " in run(cluster, *words, 1, "--until", 2, status=1).stderr
+    assert run(cluster, *words, 1, "-e", "--skip-deleted").stdout == "d\n"
+    assert [run(cluster, *words, start, "-e").output for start in (3, -9, "beginning")] == ["d\n"] * 3
+    assert "deleted offsets 1 to 2" in run(cluster, "copy", topic, f"{topic}-copy", "--from", 1, status=1).stderr
+
+
 def test_tail_stops_at_deleted_records_unless_told_to_continue(cluster, monkeypatch):
     send(cluster, topic := cluster.create_topic(partitions=1), "a", "b", "c")
     delete_before(cluster, topic, 2)
