@@ -132,19 +132,20 @@ def list_generations(directory: BackupPath, output: str) -> None:
     if history.newest(catalogue.load()) is None:
         notify("the last run has left no generation: it was interrupted, or made by version 0.4 or earlier")
     rows = [
-        asdict(entry) | {"time": utc_text(entry.time_ms), "is_complete": entry.is_complete and entry.is_consistent}
-        for entry in history.index.entries
+        asdict(entry) | {"time": utc_text(entry.time_ms), "is_complete": entry.lacks_nothing} for entry in history.index.entries
     ]
     print_rows(rows, output, columns=("number", "time", "is_complete", "topics", "groups", "acls", "quotas"))
 
 
 @backup.command()
 @directory
+@allow_loss_option("Succeed if the files are intact, although the backup lacks records.")
 @output_option
-def verify(directory: BackupPath, output: str) -> None:
+def verify(directory: BackupPath, allows_loss: bool, output: str) -> None:
     """Read the whole backup in DIRECTORY, and check everything in it by its checksums.
 
-    Names each file that is missing or damaged. The exit status is 0 if there is none, and the backup is complete.
+    Names each file that is missing or damaged. The exit status is 0 if there is none, and the backup is complete: it
+    lacks nothing for which `backup create` needs --allow-loss.
 
     \b
     quorumlog backup verify /backups/prod
@@ -154,13 +155,16 @@ def verify(directory: BackupPath, output: str) -> None:
     result = check(Catalogue(directory), TERMINAL)
     if output != "table":
         totals = {"topics": result.topics, "records": result.records, "bytes": result.size, "generations": result.generations}
-        print_data(output, totals | {"problems": result.problems})
-    elif not result.problems:
+        print_data(output, totals | {"problems": result.problems, "losses": result.losses})
+    elif not result.problems and (allows_loss or not result.losses):
         click.echo(f"valid: {counted(result.topics, 'topic')}, {counted(result.records, 'record')}, {size_text(result.size)}")
     if not result.has_settings:
         click.echo(NO_SETTINGS, err=True)
     if result.problems:
         raise click.ClickException("\n".join(result.problems))
+    require_consent(result.losses, is_given=allows_loss, outcome="the files are intact, but the backup is not complete")
+    for loss in result.losses:
+        notify(loss)
 
 
 class PointInTime(NamedTuple):

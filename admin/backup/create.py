@@ -46,6 +46,7 @@ from .catalogue import (
     TopicCopy,
     chosen,
 )
+from .completeness import losses_of
 from .continuation import next_offsets
 from .cut import Offsets
 from .cutting import Commits, Cut, take_cut
@@ -400,7 +401,13 @@ class Creation:
             self.backup.finished_ms = now_ms
         generation = Generation(self.backup, self._settings, states, cut.has_transactions, topic_ids.get(SCHEMAS_TOPIC))
         self._history.index.source = self._pinned
-        self._history.add(generation, now_ms, is_complete=not self.problems, is_consistent=self._is_consistent)
+        others = [name for name, state in states.items() if not state.is_deleted and name not in self._works]
+        losses = losses_of(
+            self._settings, [*(work.topic for work in self._works.values()), *self._catalogue.intact_topics(others)]
+        )
+        self._history.add(
+            generation, now_ms, is_complete=not self.problems, is_consistent=self._is_consistent, has_losses=bool(losses)
+        )
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
 

@@ -29,6 +29,15 @@ def unread_omission(topic: str, number: int, offsets: range) -> Omission:
     return Omission("deleted records", message, is_loss=not PURGED.fullmatch(topic))
 
 
+def unread_omissions(topic: TopicCopy) -> list[Omission]:
+    """Describe the offsets that the copy of a topic lacks because they were deleted before a run read them."""
+    return [
+        unread_omission(topic.name, number, range(*offsets))
+        for number, copy in topic.partitions.items()
+        for offsets in copy.unread
+    ]
+
+
 def remember_unread(copy: PartitionCopy, offsets: range) -> None:
     """Store in the copy of a partition that it lacks these offsets. The range of an interrupted run is replaced."""
     earlier = [known for known in copy.unread if known[0] != offsets.start]

@@ -51,7 +51,8 @@ class Entry:
     """A generation in the list. `is_complete` is false if its run had problems.
 
     `is_consistent` is false if the run had to accept an uncertain cut while a Kafka Streams application was running. Such a
-    generation is not listed as complete, but it replaces earlier ones, because the cause can be permanent.
+    generation is not listed as complete, but it replaces earlier ones, because the cause can be permanent. The same holds
+    if it `has_losses`, to which a restore needs consent.
     """
 
     number: int
@@ -62,6 +63,11 @@ class Entry:
     acls: int
     quotas: int
     is_consistent: bool = True
+    has_losses: bool = False
+
+    @property
+    def lacks_nothing(self) -> bool:
+        return self.is_complete and self.is_consistent and not self.has_losses
 
 
 @dataclass(slots=True)
@@ -103,14 +109,18 @@ class History:
         self.index.source = source
         self._save()
 
-    def add(self, generation: Generation, time_ms: int, *, is_complete: bool, is_consistent: bool = True) -> None:
+    def add(
+        self, generation: Generation, time_ms: int, *, is_complete: bool, is_consistent: bool = True, has_losses: bool = False
+    ) -> None:
         """Store a generation, and make it the newest."""
         backup = generation.backup
         number = self.index.entries[-1].number + 1 if self.index.entries else 1
         write_document(self._folder / _file_name(number), msgspec.to_builtins(generation))
         topics = sum(not state.is_deleted for state in generation.topics.values())
         groups = len({*backup.groups, *(row[0] for row in generation.settings.share_starts)})
-        entry = Entry(number, time_ms, is_complete, topics, groups, len(backup.acls), len(backup.quotas), is_consistent)
+        entry = Entry(
+            number, time_ms, is_complete, topics, groups, len(backup.acls), len(backup.quotas), is_consistent, has_losses
+        )
         self.index.entries.append(entry)
         self.index.finished_ms = [self._catalogue.load().finished_ms, backup.finished_ms]
         self._save()

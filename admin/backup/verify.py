@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from quorumlog.admin.observer import SILENT, Observer
 
 from .blocks import DamagedFile
-from .catalogue import Catalogue
+from .catalogue import Backup, Catalogue, Settings, TopicCopy
+from .completeness import losses_of
 from .files import problems
 from .history import History
 
@@ -14,7 +15,10 @@ __all__ = ["Findings", "check"]
 
 @dataclass(slots=True)
 class Findings:
-    """The result of verifying a backup: totals and problems. A backup is valid if there are no problems."""
+    """The result of verifying a backup: totals, problems and losses.
+
+    A backup is valid if there are no problems. It is also complete if there are no losses.
+    """
 
     topics: int = 0
     records: int = 0
@@ -22,6 +26,7 @@ class Findings:
     has_settings: bool = True
     problems: list[str] = field(default_factory=list)  # each names a file
     generations: int = 0
+    losses: list[str] = field(default_factory=list)  # what the intact files lack
 
 
 def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
@@ -35,12 +40,14 @@ def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
     except DamagedFile as error:
         findings.problems.append(str(error))
     needed_ends = _check_generations(catalogue, findings)
+    topics = []
     for name in backup.topics:
         try:
             topic = catalogue.load_topic(name)
         except DamagedFile as error:
             findings.problems.append(str(error))
             continue
+        topics.append(topic)
         for number, end in needed_ends.get(name, {}).items():
             if reason := catalogue.shortfall(topic, number, end):
                 findings.problems.append(reason)
@@ -53,7 +60,23 @@ def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
                 for copy in (*partition.earlier, partition):
                     findings.problems += problems(catalogue.folder(name), copy, number)
                 advance(partition.records)
+    if not findings.problems:
+        findings.losses = _losses(catalogue, backup, topics)
     return findings
+
+
+def _losses(catalogue: Catalogue, backup: Backup, topics: list[TopicCopy]) -> list[str]:
+    """Return what the newest generation lacks. A topic that the cluster had deleted by then does not count."""
+    history = History(catalogue)
+    number = history.newest(backup)
+    if number is None:
+        return losses_of(catalogue.load_settings() or Settings(), topics)
+    generation = history.load(number)
+    deleted = {name for name, state in generation.topics.items() if state.is_deleted}
+    losses = losses_of(generation.settings, (topic for topic in topics if topic.name not in deleted))
+    if not history.index.entries[-1].is_complete:
+        losses.append(f"the run of generation {number} has failed to copy something; repeat it to see what")
+    return losses
 
 
 def _check_generations(catalogue: Catalogue, findings: Findings) -> dict[str, dict[int, int]]:

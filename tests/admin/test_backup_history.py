@@ -1,5 +1,6 @@
 """Tests that a backup accepts only its source cluster, keeps generations, and can be restored without write access."""
 
+import json
 import shutil
 from unittest import mock
 
@@ -171,3 +172,23 @@ def test_a_tombstone_that_retention_has_deleted_is_not_missed(cluster, tmp_path)
     ask(cluster, f"backup restore {tmp_path} --prefix new-")
     ask(cluster, f"backup restore {tmp_path} --prefix old- --generation 1")
     assert (values(cluster, "old-prices"), values(cluster, "new-prices")) == ("a1", "b1")
+
+
+def test_a_backup_that_lacks_records_is_neither_verified_nor_listed_as_complete(cluster, admin, tmp_path):
+    def offline(*words):
+        return CliRunner().invoke(command, ["backup", *words, str(tmp_path)])
+
+    cluster.create_topic("kept")
+    ask(cluster, f"backup create {tmp_path}")
+    assert offline("verify").exit_code == 0
+    send(cluster, "orders", *"def")
+    admin.topics.delete_records({ORDERS: 5})
+    ask(cluster, f"backup create {tmp_path}", status=1)
+    ask(cluster, f"backup create {tmp_path} --topic kept")
+    refused = offline("verify")
+    assert (refused.exit_code, refused.stdout) == (1, "") and "deleted offsets 3 to 4" in refused.stderr
+    assert offline("verify", "--allow-loss").exit_code == 0
+    cluster.delete_topic("orders")
+    ask(cluster, f"backup create {tmp_path}")
+    assert offline("verify").exit_code == 0
+    assert [row["is_complete"] for row in json.loads(offline("list", "--output", "json").stdout)] == [True, False, False, True]
