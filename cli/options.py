@@ -165,7 +165,10 @@ def _on_addresses(has_login: bool, context: click.Context, _option: click.Parame
         overrides["bootstrap.servers"] = parse_addresses(overrides["bootstrap.servers"])
     are_given = origin is not ParameterSource.DEFAULT
     source = context.meta.get(SOURCE)
-    servers_at = functools.partial(choose, are_given=are_given, overrides=overrides, has_login=has_login)
+    are_exported = origin is ParameterSource.ENVIRONMENT
+    servers_at = functools.partial(
+        choose, are_given=are_given, are_exported=are_exported, overrides=overrides, has_login=has_login
+    )
     servers = servers_at(text if are_given else "", source=source)
     context.meta[HAS_ADDRESSES] = bool(servers.addresses)
     is_named = are_given or source is not None or "bootstrap.servers" in overrides

@@ -4,10 +4,12 @@
 --profile NAME              the properties of the profile
 QUORUMLOG_COMMAND_CONFIG, QUORUMLOG_PROFILE    the same, if the option is not given
 QUORUMLOG_USER ...          over the properties of a file or a profile, unless an option names it
+QUORUMLOG_BOOTSTRAP_SERVER    if no option names a file or a profile with addresses; the other variables belong to its cluster
 the profile in use          if no addresses are given either: credentials never go to another cluster by accident
 """
 
 import os
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -62,21 +64,36 @@ def choose(
     addresses: str,
     *,
     are_given: bool,
+    are_exported: bool = False,
     source: PropertySource | None,
     overrides: Mapping[str, str] | None = None,
     has_login: bool = True,
 ) -> Servers:
     """Determine the addresses and credentials for a command from its options, the environment and the profiles.
 
-    `overrides` are canonical properties that take precedence over all others. Raises AdminError.
+    `are_exported` says that the given addresses are from the environment. `overrides` are canonical properties that take
+    precedence over all others. Raises AdminError.
     """
     overrides = overrides or {}
     if ADDRESSES in overrides:
         addresses = overrides[ADDRESSES]
         are_given = True
+        are_exported = False
     if source is None and not are_given and (profiles := Profiles.load()).current:
         source = PropertySource(profiles.current, is_option=False, is_profile=True)
-    properties = {**combined(source.read() if source else {}, source is not None and source.is_option, os.environ), **overrides}
+    named = source.read() if source else {}
+    environment: Mapping[str, str] = os.environ
+    if source and are_exported and named.get(ADDRESSES):
+        is_other_cluster = _listed(addresses).isdisjoint(_listed(named[ADDRESSES]))
+        if source.is_option:
+            are_given = False
+            environment = {} if is_other_cluster else environment
+        elif source.is_profile and is_other_cluster:
+            raise InvalidInput(
+                f"two clusters could be meant: QUORUMLOG_BOOTSTRAP_SERVER is {addresses}, but the profile in QUORUMLOG_PROFILE "
+                f"has {named[ADDRESSES]}. Unset one of them, or give --profile {shlex.quote(source.name)}"
+            )
+    properties = {**combined(named, source is not None and source.is_option, environment), **overrides}
     if not are_given:
         addresses = properties.get(ADDRESSES, addresses)
     try:
@@ -84,6 +101,11 @@ def choose(
     except PropertyError as error:
         raise InvalidInput(source.locate(error) if source else str(error)) from error
     return Servers(addresses, security, properties.get(REGISTRY, ""), properties.get(REGISTRY_LOGIN, ""))
+
+
+def _listed(addresses: str) -> set[str]:
+    """Return the addresses of a comma-separated list in one spelling."""
+    return {address.strip().lower().rpartition("://")[2].replace("localhost:", "127.0.0.1:") for address in addresses.split(",")}
 
 
 def combined(named: Mapping[str, str], is_option: bool, environment: Mapping[str, str]) -> dict[str, str]:

@@ -3,12 +3,15 @@
 import stat
 from pathlib import Path
 
+import click
 import pytest
+from click.testing import CliRunner
 
 from quorumlog.admin.settings.choice import PropertySource, choose, combined, read_file
 from quorumlog.admin.settings.profiles import Profiles, default_path
 from quorumlog.admin.settings.properties import PropertyError, parse_login
 from quorumlog.admin.settings.servers import Security, canonical, librdkafka_settings, read_security
+from quorumlog.cli.options import connection_option
 from quorumlog.host.properties import parse_properties
 from tests.cli.conftest import Run
 
@@ -101,6 +104,30 @@ def test_the_profile_in_use_is_for_its_own_cluster(run: Run) -> None:
     assert choose("other:9092", are_given=True, source=None).security == Security()
     named = choose("other:9092", are_given=True, source=PropertySource("prod", is_option=True, is_profile=True))
     assert (named.addresses, named.security.user) == ("other:9092", "alice")
+
+
+def test_an_option_with_addresses_overrides_the_cluster_of_the_environment(run: Run, tmp_path: Path) -> None:
+    """The command goes to the cluster that the option names, and neither cluster gets the credentials of the other."""
+
+    @click.command()
+    @connection_option
+    def show(bootstrap_servers):
+        click.echo(f"{bootstrap_servers.addresses} {bootstrap_servers.security.user}")
+
+    def chosen(*words, **variables):
+        exported = {"QUORUMLOG_BOOTSTRAP_SERVER": "a:1", "QUORUMLOG_USER": "ann", "QUORUMLOG_PASSWORD": "x", **variables}
+        result = CliRunner().invoke(show, [*map(str, words)], env=exported)
+        return result.stdout.split() or str(result.exception)
+
+    assert run("profile", "create", "b", "bootstrap.servers=b:1").exit_code == 0
+    (file := tmp_path / "b.properties").write_text(f"bootstrap.servers=b:1\n{JAVA}")
+    (login := tmp_path / "login.properties").write_text(JAVA)
+    assert chosen("--profile", "b") == ["b:1"]
+    assert chosen("--command-config", file) == ["b:1", "alice"]
+    assert chosen("--command-config", login) == ["a:1", "alice"]
+    assert chosen("--profile", "b", QUORUMLOG_BOOTSTRAP_SERVER="b:2,b:1") == ["b:1", "ann"]
+    assert chosen("--command-config", file, "-b", "b:2") == ["b:2", "alice"]
+    assert "two clusters could be meant" in chosen(QUORUMLOG_PROFILE="b")
 
 
 def test_profiles_are_private(run: Run, tmp_path: Path) -> None:
