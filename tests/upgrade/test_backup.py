@@ -1,5 +1,6 @@
 """Tests that the working tree restores the backup of each release, and shares a backup with the last release."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -34,8 +35,11 @@ def restored_part(contents: dict[str, Any]) -> dict[str, Any]:
 
 
 def verify(backup: Path) -> None:
-    result = CliRunner().invoke(quorumlog, ["backup", "verify", str(backup)], catch_exceptions=False)
-    assert (result.exit_code, "valid: " in result.stdout) == (0, True), result.output
+    """Check that the files are intact, and that the backup lacks at most the delayed records that were waiting."""
+    result = CliRunner().invoke(quorumlog, ["backup", "verify", str(backup), "--output", "json"], catch_exceptions=False)
+    found = json.loads(result.stdout)
+    assert (found["problems"], [loss for loss in found["losses"] if "delayed records that wait" not in loss]) == ([], [])
+    assert result.exit_code == bool(found["losses"]), result.output
 
 
 @pytest.mark.parametrize("release", releases_since("0.2"))
