@@ -36,7 +36,7 @@ from .history import Generation, History, TopicState
 from .job import COPYING, DONE, UNKNOWN_ID, Choice, Job, Target
 from .progress import Progress
 from .rules import missing_denials, plan_acls
-from .schema_ids import SCHEMAS, append_to_registry, plan_merge, saved_registry, unreadable_topics
+from .schema_ids import SCHEMAS, append_to_registry, plan_merge, saved_registry, unreadable_topics, used_ids
 from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
 from .subscriptions import Subscriptions, plan_subscriptions
@@ -212,8 +212,11 @@ class Restoration:
         if not self._lacks_schemas():
             return
         saved = self._saved_schemas()[0] if SCHEMAS in self.backup.topics else None
+        used = used_ids(self._catalogue, planned, saved)
+        if not used:
+            return
         remedy = "the backup lacks that topic: import the schemas" if saved is None else "restore that topic under its own name"
-        if topics := unreadable_topics(self._admin, self._catalogue, planned, saved):
+        if topics := unreadable_topics(self._admin, used, saved):
             message = f"the records of {join_limited(topics)} cannot be read without the source's {SCHEMAS}; {remedy}"
             self._losses.append(Omission("schemas", message, is_loss=True))
         else:

@@ -2,14 +2,14 @@
 
 import math
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, if_permitted
 from quorumlog.admin.records import targets
 from quorumlog.admin.records.block import Block
-from quorumlog.admin.records.stored_schemas import all_versions, read_registry, registry_after
+from quorumlog.admin.records.stored_schemas import SAMPLED, all_versions, read_registry, registry_after, schema_ids_in
 from quorumlog.admin.wording import join_limited
 from quorumlog.registry.records import Record
 from quorumlog.registry.schema import RegisteredVersion
@@ -23,7 +23,6 @@ from .job import Job, Target
 from .schema_merge import Merge, merge, schema_with_id
 
 SCHEMAS = "_schemas"
-SAMPLED = 100  # records at each end of a partition
 
 
 def skip_schema_ids(job: Job, target: Target) -> None:
@@ -59,15 +58,18 @@ def plan_merge(admin: Admin, saved: RegistryState) -> Merge:
     return planned
 
 
-def unreadable_topics(admin: Admin, catalogue: Catalogue, planned: Sequence[Target], saved: RegistryState | None) -> list[str]:
-    """Return the topics whose records need a schema that the cluster lacks under its id. Raises AdminError.
+def used_ids(catalogue: Catalogue, planned: Sequence[Target], saved: RegistryState | None) -> dict[str, set[int]]:
+    """Return the schema ids in the first and last records of each partition, for the topics that have any.
 
-    `saved` is the backup's registry, if it has one. The first and last records of each partition show which ids a topic uses.
+    `saved` is the backup's registry, if it has one.
     """
     id_max = math.inf if saved is None else max(saved.last_ids.values(), default=0)  # other bytes merely look like an id
-    used = {target.topic.name: {each for each in _sampled_ids(catalogue, target) if 0 < each <= id_max} for target in planned}
-    if not any(used.values()):
-        return []
+    used = {target.topic.name: {each for each in _sampled_ids(catalogue, target) if each <= id_max} for target in planned}
+    return {topic: ids for topic, ids in used.items() if ids}
+
+
+def unreadable_topics(admin: Admin, used: Mapping[str, set[int]], saved: RegistryState | None) -> list[str]:
+    """Return the topics with these schema ids that need a schema which the cluster lacks under its id. Raises AdminError."""
     present = if_permitted(lambda: read_registry(admin)) or RegistryState()
     present_ids = {version.id for version in all_versions(present)}
     return [
@@ -86,13 +88,12 @@ def _lacks_versions(present: RegistryState, saved: RegistryState, ids: Iterable[
 
 
 def _sampled_ids(catalogue: Catalogue, target: Target) -> Iterator[int]:
-    """Yield the schema ids in the keys and values at both ends of each partition: four bytes after a zero."""
+    """Yield the schema ids in the keys and values at both ends of each partition."""
     folder = catalogue.folder(target.source.name)
     for number, count in target.counts.items():
         for start in {0, max(0, count - SAMPLED)}:
             for block in files.records(folder, number, target.source.partitions[number], start, min(count, start + SAMPLED)):
-                framed = (content for content in (*block.keys, *block.values) if content and len(content) >= 5 and not content[0])
-                yield from (int.from_bytes(content[1:5]) for content in framed)
+                yield from schema_ids_in((*block.keys, *block.values))
 
 
 def _may_be_used(admin: Admin, version: RegisteredVersion) -> bool:

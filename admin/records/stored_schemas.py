@@ -1,6 +1,6 @@
 """Reads the state of a schema registry from the records of `_schemas`, without the registry's HTTP interface."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.observer import SILENT
@@ -10,6 +10,8 @@ from quorumlog.registry.state import RegistryState
 
 from .block import Block
 from .gapless import TopicReading, stable_spans
+
+SAMPLED = 100  # records at each end of a partition that show which schemas it needs
 
 
 def read_registry(admin: Admin) -> RegistryState:
@@ -32,3 +34,9 @@ def registry_after(blocks: Iterable[Block]) -> RegistryState:
 def all_versions(state: RegistryState) -> list[RegisteredVersion]:
     """Return the versions of all subjects, including the deleted ones."""
     return [version for subject in sorted(state.subjects) for version in state.versions(subject, with_deleted=True)]
+
+
+def schema_ids_in(contents: Iterable[bytes | None]) -> Iterator[int]:
+    """Yield what may be schema ids in these keys and values: a positive number in the four bytes after a zero."""
+    framed = (content for content in contents if content and len(content) >= 5 and not content[0])
+    return filter(None, (int.from_bytes(content[1:5]) for content in framed))

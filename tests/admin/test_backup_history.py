@@ -150,7 +150,7 @@ def test_restoring_an_old_generation_does_not_reuse_later_schema_ids(cluster, tm
     preview = f"backup restore {tmp_path}/part --dry-run"
     assert "_schemas" not in ask(cluster, preview).stderr
     with Cluster(nodes=1) as new:
-        assert "without the source's _schemas" in ask(new, preview).stderr
+        assert "_schemas" not in ask(new, preview).stderr, "no record has a schema id"
         with mock.patch("quorumlog.admin.backup.topics.skip_schema_ids", side_effect=KeyboardInterrupt):
             ask(new, f"backup restore {tmp_path} --generation 1", status=1)
         ask(new, f"backup restore {tmp_path} --generation 1")
