@@ -283,7 +283,8 @@ def alter(
     quorumlog mirror alter move --source-config new-password.properties
     quorumlog mirror alter move --remove-topic carts --no-acls
 
-    A topic that is not selected any more remains mirrored until you delete it in this cluster.
+    A topic that is not selected any more remains mirrored until you delete it in this cluster. A topic that this cluster has
+    already cannot be added, and neither can schemas if it has its own.
     """
     if throttle and no_throttle:
         raise click.UsageError("give --throttle or --no-throttle, not both")
@@ -293,6 +294,8 @@ def alter(
         raise click.UsageError("give an option that says what to change")
     endangered = control.endangered_rules(admin, name, source_admin) if source_admin and wanted.accepts_new_source else []
     risks = [f"the new source lacks this, so the mirror deletes it if it has copied it: {rule}" for rule in endangered]
+    if dry_run:
+        control.check_selection(admin, name, wanted, source_admin)
     if confirm_action(f"change mirror {name}", dry_run=dry_run, yes=yes or not risks, risks=risks, output=output):
         control.alter(admin, name, wanted, source_admin)
         _print_result(name, "changed", output)

@@ -41,6 +41,11 @@ class Schema:
     rule_set: str = ""
 
     @property
+    def digest(self) -> str:
+        """A hash by which two registries can compare their schemas."""
+        return hashlib.sha256(json.dumps(self.body, sort_keys=True).encode()).hexdigest()[:32]
+
+    @property
     def body(self) -> dict[str, Any]:
         """The schema as a JSON object for responses and records. As in older registries, `schemaType` is left out for Avro."""
         fields: dict[str, Any] = {} if self.type == AVRO else {"schemaType": self.type}

@@ -99,6 +99,30 @@ class FinalEnds:
     pending: Sequence[str] = ()  # why transactions may still add markers, or offsets of groups
 
 
+@dataclass(frozen=True, slots=True)
+class SourceSchema:
+    """One version in the registry of a mirror's source."""
+
+    subject: str
+    id: int
+    digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class SourceSchemas:
+    """The schemas that a mirror leaves at its source."""
+
+    versions: Sequence[SourceSchema] = ()
+    are_hidden: bool = False  # the source has a registry that the mirror's user may not read
+
+
+@dataclass(frozen=True, slots=True)
+class SourceTopics:
+    """The topics that a mirror's source shows to it."""
+
+    names: Sequence[str] = ()
+
+
 PAIRS = ReportName[PairsReport]("quorumlog.pairs")  # of all brokers
 FINAL_ENDS = ReportName[FinalEnds]("quorumlog.final.ends")  # of a broker, for the partitions that it leads
 
@@ -109,4 +133,6 @@ SOURCE_ENDS = ReportName[FinalEnds]("quorumlog.mirror.source.ends")
 SOURCE_MEMBERS = ReportName[dict[str, list[str]]]("quorumlog.mirror.source.members")
 """The selected groups that have members at the source, each with the copied topics in which it has a position."""
 SOURCE_UNCOPIED = ReportName[dict[str, list[str]]]("quorumlog.mirror.source.uncopied")
-"""A sentence for each thing that the copied topics need and the mirror leaves at the source, with the topics that need it."""
+"""A sentence for each group and denial that the mirror leaves at the source, with the copied topics that need it."""
+SOURCE_SCHEMAS = ReportName[SourceSchemas]("quorumlog.mirror.source.schemas")
+SOURCE_TOPICS = ReportName[SourceTopics]("quorumlog.mirror.source.topics")

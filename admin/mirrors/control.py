@@ -11,14 +11,18 @@ from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.retry import poll
 from quorumlog.admin.settings.properties import as_text
 from quorumlog.admin.wording import join_limited
-from quorumlog.metadata.configs.mirror import IDENTITY
+from quorumlog.metadata.configs.mirror import IDENTITY, TOPICS_ENDED
+from quorumlog.metadata.internal_topics import SCHEMAS_TOPIC
 from quorumlog.wire.identity import ClusterIdentity, parse_identity, why_another_cluster
-from quorumlog.wire.pairs import FENCE
+from quorumlog.wire.pairs import FENCE, SOURCE_TOPICS, SourceTopics
+from quorumlog.wire.regex import compiled
 
 from . import reversal
 from .credentials import connection_settings
+from .pairs import ask_source
 from .plan import MirrorPlan, check_plan, check_planned_source, pin_of, settings_of
 from .rules import rules_only_here
+from .schemas import OWN_SCHEMAS_REMEDY
 from .status import (
     ENDED,
     NEW_SOURCE_REMEDY,
@@ -140,7 +144,38 @@ def alter(admin: Admin, name: str, wanted: Alteration, source: Admin | None = No
             changes[IDENTITY] = pin_of(identity).as_text()
     elif wanted.accepts_new_source:
         raise InvalidInput("to accept a new source, give its addresses and credentials")
+    check_selection(admin, name, wanted, source)
     admin.configs.alter(resource, changes)
+
+
+def check_selection(admin: Admin, name: str, wanted: Alteration, source: Admin | None = None) -> None:
+    """Raise InvalidInput if the mirror would select a topic that exists here and is not its own. It could never copy that one."""
+    if not (wanted.added_topics or wanted.schemas or wanted.topics_pattern):
+        return
+    status = read_status(admin, name)
+    settings = values_of(admin.configs.describe(resource_of(name), ["topics.existing", TOPICS_ENDED]))
+    foreign = admin.topics.all().keys() - status.topics.keys() - set(",".join(settings.values()).split(","))
+    if status.state == ENDED or not foreign:
+        return
+    if wanted.schemas and SCHEMAS_TOPIC in foreign:
+        raise InvalidInput(f"mirror {name!r} was not changed: it cannot select the source's schemas. {OWN_SCHEMAS_REMEDY}")
+    taken = foreign & set(wanted.added_topics)
+    if wanted.topics_pattern:
+        admin.configs.alter(resource_of(name), {"topics.pattern": wanted.topics_pattern}, validate_only=True)
+        pattern = compiled(wanted.topics_pattern, "the pattern")
+        if matching := {topic for topic in foreign if not topic.startswith("_") and pattern.fullmatch(topic)}:
+            taken |= matching.intersection(source.topics.all() if source else _source_topics(admin, name))
+    if taken:
+        raise InvalidInput(
+            f"mirror {name!r} was not changed: this cluster has {join_limited(sorted(taken))} already. Delete such a topic here, "
+            "or copy it with a new mirror, which compares the records first"
+        )
+
+
+def _source_topics(admin: Admin, name: str) -> Sequence[str]:
+    """Have a node list the topics of a mirror's source. Nodes of version 0.6 list none."""
+    topics = admin.transport.persist(lambda: ask_source(admin, name, SOURCE_TOPICS, SourceTopics))
+    return topics.names if topics else ()
 
 
 def endangered_rules(admin: Admin, name: str, source: Admin) -> list[str]:

@@ -16,7 +16,7 @@ from quorumlog.admin.subscriptions.stored import visible_subscriptions
 from quorumlog.admin.waiting import STALLED_S, Stalled, Standstill
 from quorumlog.admin.wording import join_limited
 from quorumlog.metadata.configs.mirror import REPORT, TOPICS_ENDED
-from quorumlog.wire.pairs import FENCE, SOURCE_UNCOPIED
+from quorumlog.wire.pairs import FENCE, SOURCE_SCHEMAS, SOURCE_UNCOPIED, SourceSchemas
 from quorumlog.wire.reports import TransactionPart
 
 from .catching_up import POLL_S, Waiting, bulleted, obstacles, source_ends
@@ -24,6 +24,7 @@ from .final_report import FinalMirrorReport, encode_report, stored_report
 from .one_writer import ClientGuard, FenceGuard, Guard, fencing, no_guard, pairing_of, source_works
 from .pairs import ask_source, own_fence, read_watch, wants_fence
 from .replacing import dead_letter_topics
+from .schemas import schema_losses
 from .status import ENDED, NEW_SOURCE_REMEDY, PAUSED, RUNNING, MirrorStatus, read_status, resource_of, selected, status_of
 from .transactions import doubtful_transactions, repeatable_transactions
 from .verifying import record_differences, verify_records
@@ -96,9 +97,11 @@ def _refuse_uncopied(admin: Admin, status: MirrorStatus, *, allows_loss: bool) -
         return
     try:
         uncopied = admin.transport.persist(lambda: ask_source(admin, status.name, SOURCE_UNCOPIED, dict[str, list[str]]))
-        if uncopied is None:
+        schemas = admin.transport.persist(lambda: ask_source(admin, status.name, SOURCE_SCHEMAS, SourceSchemas))
+        if uncopied is None or schemas is None:
             raise Unsupported("this cluster has nodes of version 0.6; upgrade them")
         losses = [sentence for sentence, topics in uncopied.items() if not status.topics.keys().isdisjoint(topics)]
+        losses += admin.transport.persist(lambda: schema_losses(admin, status.topics, schemas))
     except AdminError as error:
         losses = [f"what stays behind cannot be checked now: {error}"]
     outcome = f"mirror {status.name!r} was not promoted. `quorumlog mirror alter {status.name}` selects what it copies"

@@ -1,8 +1,6 @@
-"""Tests that a promotion refuses to leave the groups, schemas or denials of its topics at the source."""
+"""Tests that a promotion refuses to leave the groups or denials of its topics at the source."""
 
 from unittest import mock
-
-import pytest
 
 from quorumlog.admin import TopicPartition
 from quorumlog.admin.mirrors import ending
@@ -45,13 +43,14 @@ def test_the_denials_of_the_promoted_topics_must_be_copied(old, new):
     assert [denial.principal for denial in new.client.acls.describe()] == ["User:intern"]
 
 
-@pytest.mark.parametrize("option", ["--allow-loss", "--rehearsal"])
-def test_schemas_stay_behind_only_with_consent(old, new, option):
-    old.create_topic("_schemas", configs={"cleanup.policy": "compact"})
+def test_alter_refuses_topics_that_exist_here(old, new):
+    new.create_topic(old.create_topic("carts"))
+    new.create_topic("only-here")
     create(new, "move", old, "--topic", "orders")
-    assert "--schemas copies them" in refusal(new)
-    run(new, "mirror", "promote", "move", option)
-    assert write(new, "orders", "d") == []
+    for words in (("--add-topic", "carts"), ("--topics", ".*"), ("--topics", ".*", "--dry-run")):
+        assert "this cluster has carts already" in run(new, "mirror", "alter", "move", *words, status=1).output
+    run(new, "mirror", "alter", "move", "--topics", "o.*")
+    run(new, "mirror", "promote", "move")
 
 
 def test_a_group_that_has_read_further_here_must_be_deleted(old, new):

@@ -20,7 +20,16 @@ from quorumlog.proto import peers_pb2 as pb
 from quorumlog.wire.errors import ClusterError
 from quorumlog.wire.fetch import MIRROR_CLIENT_ID_PREFIX
 from quorumlog.wire.ids import NodeId, Offset, TopicPartition
-from quorumlog.wire.pairs import SOURCE_ENDS, SOURCE_MEMBERS, SOURCE_PAIRING, SOURCE_UNCOPIED, SOURCE_WATCH, SourceWatchReport
+from quorumlog.wire.pairs import (
+    SOURCE_ENDS,
+    SOURCE_MEMBERS,
+    SOURCE_PAIRING,
+    SOURCE_SCHEMAS,
+    SOURCE_TOPICS,
+    SOURCE_UNCOPIED,
+    SOURCE_WATCH,
+    SourceWatchReport,
+)
 from quorumlog.wire.reports import (
     MIRROR,
     MIRROR_TRANSACTIONS,
@@ -49,10 +58,11 @@ from .pairing import read_final_ends, read_pairing
 from .passwords import report_versions
 from .pinning import SourcePin
 from .source import CONTROLLER_TIMEOUT_S, Dialer
+from .source_schemas import find_source_schemas
 from .source_watch import SourceWatch
 from .stragglers import find_members
 from .sync import Sync
-from .uncopied import find_uncopied
+from .uncopied import find_uncopied, list_source_topics
 from .verifier import MirrorVerifier
 
 METHOD = "ReadMirroredEnds"
@@ -154,6 +164,8 @@ class Mirrors(NodeFeature):
             Reporter(SOURCE_ENDS, ResourceKind.MIRROR, partial(self._ask_source, read_final_ends)),
             Reporter(SOURCE_MEMBERS, ResourceKind.MIRROR, partial(self._ask_source, lambda now: find_members(now, now.topics()))),
             Reporter(SOURCE_UNCOPIED, ResourceKind.MIRROR, partial(self._ask_source, find_uncopied)),
+            Reporter(SOURCE_SCHEMAS, ResourceKind.MIRROR, partial(self._ask_source, find_source_schemas)),
+            Reporter(SOURCE_TOPICS, ResourceKind.MIRROR, partial(self._ask_source, list_source_topics)),
         ]
 
     def _watch_report(self, question: ReportRequest) -> SourceWatchReport | None:

@@ -1,4 +1,4 @@
-"""Finds what the copied topics need after a promotion, and the mirror leaves at the source: groups, schemas and denials."""
+"""Finds what the copied topics need after a promotion, and the mirror leaves at the source: groups and denials."""
 
 from collections.abc import Collection
 
@@ -9,6 +9,7 @@ from quorumlog.security.acl_copies import description
 from quorumlog.wire.acls import Operation, Permission
 from quorumlog.wire.client.conversation import OutgoingRequest
 from quorumlog.wire.codes import ApiKey, ErrorCode
+from quorumlog.wire.pairs import SourceTopics
 
 from .acls import acls_in
 from .cycle import SyncCycle
@@ -18,16 +19,19 @@ from .source import check
 
 Uncopied = dict[str, list[str]]  # sentences, each with the topics that it concerns
 
-SCHEMAS = "the source's schemas stay behind, so records that have their ids cannot be read here; --schemas copies them"
 HIDDEN_DENIALS = "denials may stay behind: the user at the source needs DESCRIBE on the cluster to read the ACLs"
 
 
 async def find_uncopied(cycle: SyncCycle) -> Uncopied:
     """Return what would stay behind if the mirror's topics were promoted now. Raises SourceError."""
     topics = sorted(cycle.topics() - {SCHEMAS_TOPIC})
-    has_copy = SCHEMAS_TOPIC in cycle.image.mirrored or SCHEMAS_TOPIC in cycle.image.lineages
-    schemas = {SCHEMAS: topics} if SCHEMAS_TOPIC in await cycle.source_topics() and not has_copy else {}
-    return schemas | await _groups(cycle, topics) | await _denials(cycle, topics)
+    await cycle.source.topics(())  # it learns the brokers, which list the groups
+    return await _groups(cycle, topics) | await _denials(cycle, topics)
+
+
+async def list_source_topics(cycle: SyncCycle) -> SourceTopics:
+    """Return the names of all topics that the source shows. Raises SourceError."""
+    return SourceTopics(sorted(await cycle.source_topics()))
 
 
 async def _groups(cycle: SyncCycle, topics: Collection[str]) -> Uncopied:
