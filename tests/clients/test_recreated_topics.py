@@ -40,6 +40,13 @@ def recreate(cluster, topic):
     send(cluster, cluster.create_topic(topic, partitions=1, configs=COMPACTED), *NEW)
 
 
+def recreate_unnoticed(cluster, topic, consumer):
+    """Create the topic again between two fetches of a consumer, so that its offset is never out of range."""
+    consumer.pause(consumer.assignment())
+    recreate(cluster, topic)
+    consumer.resume(consumer.assignment())
+
+
 def committed(cluster, group):
     with Admin(cluster.bootstrap_servers) as admin:
         return [commit.offset for commit in admin.groups.commits([group])[group].values()]
@@ -105,7 +112,7 @@ def test_once_handles_no_record_of_the_new_topic(cluster, topic, settings, tmp_p
             consumer.step(lambda _, records: handled.extend(record.key().decode() for record in records), 0.1)
 
         wait_until(lambda: step() or handled == OLD, pause_s=0)
-        recreate(cluster, topic)
+        recreate_unnoticed(cluster, topic, consumer._consumer)
         with pytest.raises(once.GapError):
             wait_until(lambda: step() or handled != OLD, pause_s=0)
     engine.dispose()
@@ -134,7 +141,7 @@ def test_a_view_has_the_old_state_or_the_new_one(cluster, topic, settings, monke
         def observing_poll(reader):
             states.append(sorted(view))
             if len(states) == 1:
-                recreate(cluster, topic)
+                recreate_unnoticed(cluster, topic, reader._consumer)
             return poll(reader)
 
         monkeypatch.setattr(Reader, "poll", observing_poll)
