@@ -91,11 +91,11 @@ def test_lake(stopped, tmp_path):
 @pytest.mark.parametrize(
     ("words", "at"),
     [
-        ("consume orders --until-end", "quorumlog.cli.consume._show_all"),
-        ("consume orders --until-end --group audit", "quorumlog.cli.consume._show_all"),
-        ("consume orders --until 1", "quorumlog.cli.consume._show_all"),
-        ("consume orders --max 5", "quorumlog.cli.consume._show_all"),
-        ("consume orders --timeout 5", "quorumlog.cli.consume._show_all"),
+        ("consume orders --until-end", "quorumlog.cli.consume._Printer.show_all"),
+        ("consume orders --until-end --group audit", "quorumlog.cli.consume._Printer.show_all"),
+        ("consume orders --until 1", "quorumlog.cli.consume._Printer.show_all"),
+        ("consume orders --max 5", "quorumlog.cli.consume._Printer.show_all"),
+        ("consume orders --timeout 5", "quorumlog.cli.consume._Printer.show_all"),
         ("tail orders", "quorumlog.cli.tail.last_records"),
         ("cluster events", "quorumlog.cli.cluster.commands.say"),
     ],
@@ -109,7 +109,7 @@ def test_a_listing_with_an_end(stopped, words, at, number):
 @pytest.mark.parametrize(
     ("words", "at"),
     [
-        ("consume orders", "quorumlog.cli.consume._show_all"),
+        ("consume orders", "quorumlog.cli.consume._Printer.show_all"),
         ("tail orders --follow", "quorumlog.cli.tail.last_records"),
         ("cluster events --follow", "quorumlog.cli.cluster.commands.say"),
     ],
