@@ -19,6 +19,8 @@ from .polling import BATCH_MAX, POLL_S, partition_of
 from .resets import ResetDetector
 
 COMMITTED_S = 60.0  # longer than a failover of the coordinator
+WATCHED_BATCH_MAX = 8_000
+QUICK_S = 1.0  # for the processing of one poll
 
 
 class Member:
@@ -53,6 +55,8 @@ class Member:
         self._unread: set[TopicPartition] | None = None  # None while the member waits for an assignment
         self._offsets: dict[TopicPartition, int] = {}
         self._partitions = set[TopicPartition]()
+        self._at_once = BATCH_MAX
+        self._filled_s = -math.inf  # when the last poll returned, if it was full
 
     def __enter__(self) -> Self:
         return self
@@ -79,15 +83,27 @@ class Member:
             while quiet_s is None or time.monotonic() - last_s <= quiet_s:
                 if self._commits:
                     self._commits.commit_if_due(self._consumer)
-                messages = self._consumer.consume(BATCH_MAX, POLL_S)
-                if self._watch and messages:
-                    self._watch.check((message.topic() for message in messages), timeout_s=quiet_s or math.inf)
+                messages = self._poll(quiet_s or math.inf)
                 for message in self._resets.checked(messages) if self._resets else messages:
                     if self._is_wanted(message, ends):
                         yield message
                         last_s = time.monotonic()
                 if ends is not None and self.is_complete:
                     return
+
+    def _poll(self, timeout_s: float) -> list[Message]:
+        """Return the next messages, when the watch has confirmed their topics.
+
+        That takes a request, so the polls grow while they are full, and the caller processes them quickly.
+        """
+        if self._watch is None:
+            return self._consumer.consume(BATCH_MAX, POLL_S)
+        is_quick = time.monotonic() - self._filled_s < QUICK_S
+        self._at_once = min(2 * self._at_once, WATCHED_BATCH_MAX) if is_quick else BATCH_MAX
+        messages = self._consumer.consume(self._at_once, POLL_S)
+        self._watch.check((message.topic() for message in messages), timeout_s=timeout_s)
+        self._filled_s = time.monotonic() if len(messages) == self._at_once else -math.inf
+        return messages
 
     @property
     def is_complete(self) -> bool:
