@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from quorumlog.admin.left_behind import Omission
 from quorumlog.admin.wording import counted
+from quorumlog.metadata.features.shares import FINISHED_RETENTION
 
 from . import files
 from .blocks import BackupPath
@@ -46,10 +47,10 @@ def remember_unread(copy: PartitionCopy, offsets: range) -> None:
 
 def expiry_ms(settings: Mapping[str, str]) -> int | None:
     """Return the least age at which a topic's retention deletes records, or None if it deletes none."""
-    if "delete" not in settings["cleanup.policy"]:
-        return None
-    age_ms = 0 if int(settings.get("retention.bytes", -1)) >= 0 else int(settings["retention.ms"])
-    return age_ms if age_ms >= 0 else None
+    ages_ms = [int(settings.get(FINISHED_RETENTION, -1))]  # of a queue's jobs
+    if "delete" in settings["cleanup.policy"]:
+        ages_ms.append(0 if int(settings.get("retention.bytes", -1)) >= 0 else int(settings["retention.ms"]))
+    return min((age_ms for age_ms in ages_ms if age_ms >= 0), default=None)
 
 
 def erased_since(folder: BackupPath, topic: TopicCopy, before: TopicState, now: TopicState) -> dict[int, int]:

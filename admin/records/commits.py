@@ -17,7 +17,7 @@ from .continuity import TopicWatch
 
 ENABLE, INTERVAL = "enable.auto.commit", "auto.commit.interval.ms"
 INTERVAL_MS = 5_000  # librdkafka's default
-CHECK_S = 10.0  # longer than a failover
+CHECK_S = 30.0  # longer than a failover, and than a request to a machine that hangs
 
 
 class CheckedCommits:
@@ -45,23 +45,33 @@ class CheckedCommits:
     def commit_if_due(self, consumer: Consumer) -> None:
         """Begin the periodic commit, without waiting for its result."""
         if self._has_stored and self._interval_s and time.monotonic() >= self._due_at:
-            self._has_stored = not self._commit(consumer, waits=False)
+            self._has_stored = not self._commit_if_same(consumer, waits=False)
             self._due_at = time.monotonic() + self._interval_s
 
     def commit_now(self, consumer: Consumer) -> None:
         """Commit before the member gives up partitions. If that fails, the group gets their last records again."""
         if self._topics:
-            self._commit(consumer, waits=True)
+            self._commit_if_same(consumer, waits=True)
 
-    def _commit(self, consumer: Consumer, *, waits: bool) -> bool:
+    def commit_last(self, consumer: Consumer) -> None:
+        """Commit when the member has finished. Raises AdminError if its topics may be other ones now."""
+        if self._topics:
+            self._watch.check(self._topics, timeout_s=CHECK_S)
+            _commit(consumer, waits=True)
+
+    def _commit_if_same(self, consumer: Consumer, *, waits: bool) -> bool:
         """Commit the stored offsets, and return True, unless one of their topics may be another one now."""
         try:
             self._watch.check(self._topics, timeout_s=CHECK_S)
         except AdminError:
             return False
-        with contextlib.suppress(KafkaException):  # nothing is new, or the member has lost its partitions
-            if waits:
-                consumer.commit(asynchronous=False)
-            else:
-                consumer.commit(asynchronous=True)
+        _commit(consumer, waits=waits)
         return True
+
+
+def _commit(consumer: Consumer, *, waits: bool) -> None:
+    with contextlib.suppress(KafkaException):  # nothing is new, or the member has lost its partitions
+        if waits:
+            consumer.commit(asynchronous=False)
+        else:
+            consumer.commit(asynchronous=True)

@@ -13,7 +13,7 @@ from quorumlog.admin.settings.servers import Servers
 from quorumlog.wire.ids import TopicPartition
 
 from . import clients
-from .commits import ENABLE, CheckedCommits
+from .commits import CHECK_S, ENABLE, CheckedCommits
 from .continuity import OnDeleted, TopicWatch
 from .polling import BATCH_MAX, POLL_S, partition_of
 from .resets import ResetDetector
@@ -65,7 +65,9 @@ class Member:
         commits = self._commits
         self._commits = None  # `close` revokes the partitions
         try:
-            if commits:
+            if commits and error is None:
+                commits.commit_last(self._consumer)
+            elif commits:
                 commits.commit_now(self._consumer)
         finally:
             self._consumer.close()
@@ -83,7 +85,7 @@ class Member:
             while quiet_s is None or time.monotonic() - last_s <= quiet_s:
                 if self._commits:
                     self._commits.commit_if_due(self._consumer)
-                messages = self._poll(quiet_s or math.inf)
+                messages = self._poll(max(quiet_s, CHECK_S) if quiet_s else math.inf)
                 for message in self._resets.checked(messages) if self._resets else messages:
                     if self._is_wanted(message, ends):
                         yield message

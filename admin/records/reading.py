@@ -172,7 +172,7 @@ class Reader:
     ) -> Iterator[list[Message]]:
         """Assign the spans, and yield the records of each poll until all are complete, or none arrives for `quiet_s`."""
         self.assign(wanted)
-        self._check_s = math.inf if quiet_s is None else quiet_s
+        self._check_s = math.inf if quiet_s is None else max(quiet_s, QUIET_S)
         last_s = time.monotonic()
         while self._ends and not self._is_idle(last_s, quiet_s):
             polled = self.poll()

@@ -97,6 +97,7 @@ UNLIMITED, LONG, SHORT = ({"retention.ms": age} for age in ("-1", "9000", "5000"
         (UNLIMITED, SHORT, {0: 1}, False),
         (UNLIMITED | {"retention.bytes": "100"}, UNLIMITED, {0: 1}, False),
         (SHORT | {"cleanup.policy": "compact"}, UNLIMITED, {0: 1}, True),
+        (UNLIMITED | {"quorumlog.finished.retention.ms": "5000"}, UNLIMITED, {0: 1}, False),
         (UNLIMITED, UNLIMITED, {0: 3}, False),
         (UNLIMITED, UNLIMITED, {}, False),  # a generation of version 0.6
     ],

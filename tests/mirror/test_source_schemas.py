@@ -3,7 +3,7 @@
 import pytest
 
 from quorumlog.admin.schemas.registry import Registry
-from tests.mirror.operating import create, run, write
+from tests.mirror.operating import acl, create, run, write
 
 pytestmark = pytest.mark.slow
 
@@ -43,6 +43,14 @@ def test_a_cluster_with_schemas_of_its_own_copies_them_when_those_are_deleted(ol
     run(new, "mirror", "alter", "move", "--schemas")
     run(new, "mirror", "promote", "move")
     assert Registry([new.schema_registry_url]).get("subjects") == ["orders-value"]
+
+
+def test_a_registry_that_the_user_may_not_see_is_not_taken_for_none(start, new):
+    old = start({"authorization": "acl", "allow_everyone_if_no_acl_found": "true"})
+    write(old, old.create_topic("records"), b"\0" + register(old, "shop.Order", "long").to_bytes(4) + b"\2")
+    acl(old, "registry", "read", "topic:_schemas")
+    create(new, "move", old, "--topic", "records")
+    assert "needs READ on the source's _schemas" in refusal(new)
 
 
 def test_a_large_registry_is_compared(old, new):

@@ -21,8 +21,10 @@ BY_NAME = range(4, 13)  # later versions name a topic by its id
 
 async def find_source_schemas(cycle: SyncCycle) -> SourceSchemas:
     """Return the schemas that would stay behind if the mirror's topics were promoted now. Raises SourceError."""
-    topic = (await cycle.source_topics()).get(SCHEMAS_TOPIC)
-    if topic is None or SCHEMAS_TOPIC in cycle.image.mirrored or SCHEMAS_TOPIC in cycle.image.lineages:
+    if SCHEMAS_TOPIC in cycle.image.mirrored or SCHEMAS_TOPIC in cycle.image.lineages:
+        return SourceSchemas()
+    topic = (await cycle.source.topics([SCHEMAS_TOPIC]))[SCHEMAS_TOPIC]  # by name: a list omits what the user may not describe
+    if topic.error_code == ErrorCode.unknown_topic_or_partition:
         return SourceSchemas()
     try:
         state = await _read_registry(cycle, topic)
