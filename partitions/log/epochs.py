@@ -17,6 +17,7 @@ If the follower also lacks the epoch of the response, it truncates to the end of
 """
 
 import sys
+from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -42,8 +43,9 @@ class LeaderEpochs:
 
     def __init__(self, keys: Keys, starts: Sequence[tuple[LeaderEpoch, Offset]] = ()) -> None:
         self._keys = keys
-        self.epochs = [epoch for epoch, _ in starts]  # strictly rising
-        self.starts = [offset for _, offset in starts]  # rising; `epochs[i]` begins at `starts[i]`
+        # Arrays, because a compacted log keeps each epoch for good, and lists would take five times the memory.
+        self.epochs = array("q", (epoch for epoch, _ in starts))  # strictly rising
+        self.starts = array("q", (offset for _, offset in starts))  # rising; `epochs[i]` begins at `starts[i]`
         self.latest = self.epochs[-1] if self.epochs else UNDEFINED_EPOCH
 
     @classmethod

@@ -23,6 +23,8 @@ from quorumlog.node import process
 from quorumlog.node.node import Node
 from quorumlog.partitions.log.log import Log
 from quorumlog.wire.codes import ApiKey
+from quorumlog.wire.decoding import compile_decoder
+from quorumlog.wire.encoding import compile_encoder
 from quorumlog.wire.schema import MessageDirection, all_fields
 from tests.ageing.histories import short_histories
 from tests.ageing.holdings import cache_holdings, function_caches, holdings
@@ -114,9 +116,12 @@ class MeasuredNode(Node):
 
 
 def _level_caches() -> None:
-    """Empty the caches of functions that have a bound, and load the schemas that the first request of each kind would load."""
+    """Empty the caches of functions that have a bound, and load the schemas that the first request of each kind would load.
+
+    The codecs are bounded by the versions of the APIs. A node compiles one when it first gets such a request, which can be late.
+    """
     for cached in function_caches():
-        if cached.cache_parameters()["maxsize"] is not None:
+        if cached.cache_parameters()["maxsize"] is not None or cached in (compile_decoder, compile_encoder):
             cached.cache_clear()
     for api_key, direction in product(ApiKey, MessageDirection):
         all_fields(api_key, direction, ())

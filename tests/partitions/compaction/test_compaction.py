@@ -151,7 +151,7 @@ def _check_rebuilt(walk: CompactionModel) -> None:
     again = host.open()
     assert again.recovery.clean
     assert stored(again) == stored(walk.partition)
-    assert (again.log.epochs.epochs, again.log.epochs.starts) == walk.epochs()
+    assert (list(again.log.epochs.epochs), list(again.log.epochs.starts)) == walk.epochs()
 
 
 def test_the_last_of_each_key_stays_at_its_offset() -> None:

@@ -55,7 +55,7 @@ def test_epochs_below_the_log_start_go_and_the_newest_stays() -> None:
     for epoch, start in ((1, 0), (2, 10), (3, 20)):
         history.assign(epoch, start, batch)
     history.drop_below(DropPoint(15, 0, 0), batch)
-    assert history.epochs == [2, 3]
+    assert list(history.epochs) == [2, 3]
     history.drop_below(DropPoint(500, 0, 0), batch)
     store.write(batch)
-    assert LeaderEpochs.load(store, keys).epochs == history.epochs == [3]
+    assert list(LeaderEpochs.load(store, keys).epochs) == list(history.epochs) == [3]
