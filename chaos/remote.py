@@ -32,7 +32,8 @@ class RemoteLoad:
         try:
             if of_hosts:
                 self._call("hosts", None, type(None))
-            return self._call("connect", servers, Survey)
+            fields = servers and {"addresses": servers.addresses, "security": servers.security}
+            return self._call("connect", fields, Survey)
         except ChaosError as error:
             if servers is None and "No module named" in str(error):
                 raise ChaosError(
