@@ -40,8 +40,7 @@ def fetch(admin: Admin, place: TopicPartition, offset: int, bytes_max: int = FET
 
 def fetch_from(admin: Admin, leader: Node, place: TopicPartition, offset: int, bytes_max: int, wait_s: float = 0.0) -> bytes:
     """Fetch raw batches from an offset on, from the given leader. The request is not retried."""
-    # With 0 bytes, a node returns no placeholder for batches without records.
-    results = _fetch(admin, leader, place, offset, bytes_max, min_bytes=int(wait_s > 0), max_wait_ms=round(wait_s * 1000))
+    results = _fetch(admin, leader, place, offset, bytes_max, **_waiting(wait_s))
     return b"".join(result.records or b"" for result in results)
 
 
@@ -53,6 +52,12 @@ def fetch_committed(admin: Admin, place: TopicPartition, offset: int) -> tuple[b
     results = _fetch(admin, leader_of(admin.transport, place), place, offset, FETCH_BYTES, isolation_level=1)
     aborted = [(entry.first_offset, entry.producer_id) for result in results for entry in result.aborted_transactions or ()]
     return b"".join(result.records or b"" for result in results), aborted
+
+
+def _waiting(wait_s: float) -> dict[str, int]:
+    """Return the fields of a Fetch request that waits for records this long."""
+    # With 0 bytes, a node returns no placeholder for batches without records.
+    return {"min_bytes": int(wait_s > 0), "max_wait_ms": round(wait_s * 1000)}
 
 
 def _fetch(admin: Admin, leader: Node, place: TopicPartition, offset: int, bytes_max: int, **fields: int) -> list[Struct]:
@@ -76,30 +81,34 @@ class PartitionPoller:
         self._leader: Node = described.partitions[partition].leader
         self._topic_id = described.id
         self._offset = 0 if from_start else self._bounds()[1]  # if the log starts later, the first read finds out
+        self._is_at_end = False  # by the last response
 
     def read(self, wait_s: float = 0.0) -> list[Record]:
         """Return the next records, and wait up to `wait_s` if there are none. The request is not retried."""
         try:
             leader = self._find_leader()
-            data = fetch_from(self._admin, leader, self._partition, self._offset, FETCH_BYTES, wait_s)
+            results = _fetch(self._admin, leader, self._partition, self._offset, FETCH_BYTES, **_waiting(wait_s))
         except AdminError as error:
             self._leader = None
             if error.code is not ErrorCode.offset_out_of_range:
                 raise
             self._offset, _ = self._bounds()  # retention has overtaken the reader, or the topic was created again
             return []
+        data = b"".join(result.records or b"" for result in results)
         records: list[Record] = []
         for position, header in iterate_headers(data):
             if not header.is_control:
                 batch = iterate_records(memoryview(data)[position:], header, decompressed_bytes_max=BATCH_BYTES_MAX)
                 records += [record for record in batch if record.offset >= self._offset]
             self._offset = header.next_offset
+        self._is_at_end = any(self._offset >= result.high_watermark for result in results)
         return records
 
     def read_to_end(self) -> Iterator[Record]:
-        """Yield records until a fetch makes no progress. Each request is retried."""
+        """Yield records up to the end of the log, or until a fetch makes no progress. Each request is retried."""
         previous_offset = None
-        while self._offset != previous_offset:
+        self._is_at_end = False
+        while not self._is_at_end and self._offset != previous_offset:
             previous_offset = self._offset
             yield from self._admin.transport.persist(self.read)
 
