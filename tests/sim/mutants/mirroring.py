@@ -44,7 +44,7 @@ MIRRORING: tuple[Mutant, ...] = (
                 ("self._last is None and log.start_offset == 0 and not log.has_gaps", "not log.has_gaps"),
             ),
         ),
-        seeds=16,
+        seeds=40,
         judge="mirror",
     ),
     Mutant(
