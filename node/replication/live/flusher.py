@@ -101,7 +101,7 @@ class Flusher:
             await self._round_over.wait()
 
     async def close(self) -> None:
-        """Sync the remaining partitions. `mark` must not be called any more. Closing a partition writes its last checkpoint."""
+        """Sync the remaining partitions, and begin no further round. Closing a partition syncs it, and writes its checkpoint."""
         self._is_closing = True
         self._wakeup.set()
         while self._task is not None:
@@ -113,6 +113,8 @@ class Flusher:
         self._store_worker.close()
 
     def _wake(self) -> None:
+        if self._is_closing and self._task is None:  # retention can still mark a partition that is about to close
+            return
         self._task = self._task or self._tasks.spawn(self._run(), "flush rounds")
         self._wakeup.set()
 

@@ -131,6 +131,18 @@ def test_one_round_flushes_all_dirty_partitions() -> None:
     run_scenario(script)
 
 
+def test_no_round_begins_after_the_close() -> None:
+    """Retention can mark a partition while the node stops. A round would then run beside the partition's own last sync."""
+
+    async def script(stage: FlusherHarness) -> None:
+        await stage.flusher.close()
+        stage.flusher.mark(stage.partition("a"))
+        await stage.idle()
+        assert (stage.events, stage.fatal) == ([], [])
+
+    run_scenario(script)
+
+
 def test_a_partition_marked_during_a_round_is_flushed_in_the_next() -> None:
     """A partition that becomes dirty during an fsync gets another round, because that fsync may miss its bytes."""
 
