@@ -24,7 +24,7 @@ class Changed(AdminError):
         super().__init__(f"{pin.change} meanwhile, so it was left as it is")
 
 
-class TopicReplaced(Changed, NotFound):
+class PinnedTopicReplaced(Changed, NotFound):
     """The topic for which a call of `Admin` began is gone, and another one has its name."""
 
 
@@ -68,7 +68,7 @@ class TopicPins:
     def replaced_in(self, metadata: Metadata) -> dict[str, Changed]:
         """Pin the new topics of this metadata, and return an error for each that has another id there."""
         present = {name: topic_pin(topic) for name, topic in metadata.topics.items() if topic.id != NO_TOPIC_ID}
-        return {name: TopicReplaced(pin) for name, pin in present.items() if self._pins.setdefault(name, pin) != pin}
+        return {name: PinnedTopicReplaced(pin) for name, pin in present.items() if self._pins.setdefault(name, pin) != pin}
 
     def id_of(self, name: str) -> UUID | None:
         return UUID(self._pins[name].state) if name in self._pins else None

@@ -69,12 +69,6 @@ def own_fence(admin: Admin) -> str | None:
     return f"this cluster is fenced by its standby {names[0]}. {remedy}"
 
 
-def own_standbys(admin: Admin) -> list[str]:
-    """Return the names of this cluster's mirrors that are the standby of a pair, or have been."""
-    pairs = read_pairs(admin)
-    return [role.mirror for role in pairs.own_roles.values()] if pairs else []
-
-
 def require_standby(admin: Admin, name: str) -> list[Standby]:
     """Return the paired standbys whose mirror has this name. Raises NotFound if there is none."""
     standbys = standbys_of(admin)

@@ -17,7 +17,7 @@ from quorumlog.wire.ids import TopicPartition
 
 from . import targets
 from .ages import age_limit_ms, why_too_old
-from .continuity import deleted_since
+from .continuity import RecordsDeleted, deleted_since
 from .gapless import TopicReading, stable_spans
 from .positions import EARLIEST, Exactly, Goal, Span
 from .renumbering import Numbering, Translate, with_translated_notes
@@ -81,10 +81,7 @@ def copy_topic(
             writing.write(with_translated_notes(block, translate))
             count += len(block)
             advance(len(block))
-    losses = [
-        f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read"
-        for partition, offsets in reading.deleted
-    ]
+    losses = [str(RecordsDeleted(partition, offsets)) for partition, offsets in reading.deleted]
     has_gaps = count < sum(span.count for span in wanted.values())
     if settings and is_compacted and has_gaps:
         if 1000 * (time.time() - begun_at) > int(settings.get("delete.retention.ms", 0)):

@@ -10,6 +10,7 @@ from quorumlog.admin.configs import Resource
 from quorumlog.admin.consent import require_consent
 from quorumlog.admin.errors import InvalidInput, NotFound, partly
 from quorumlog.admin.metadata import Topic
+from quorumlog.admin.records.continuity import RecordsDeleted
 from quorumlog.admin.records.history import Diverged, StoredPosition, resume
 from quorumlog.admin.records.positions import Span
 from quorumlog.admin.topics import Watermarks
@@ -106,7 +107,7 @@ class Planner:
             return
         if plan.tombstones_ms is not None:
             raise checks.missed_deletions(partition)
-        loss = f"{partition}: the cluster deleted offsets {offsets.start} to {offsets.stop - 1} before they were read"
+        loss = str(RecordsDeleted(partition, offsets))
         require_consent([loss], is_given=self._allows_loss, outcome="the copy has stopped")
         self._notify(loss)
 

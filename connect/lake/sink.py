@@ -236,7 +236,7 @@ class Sink:
                     raise CommitConflict
                 deleted = RecordsDeleted(TopicPartition(name, number), range(offset, start))
                 if not self._options.skip_deleted:
-                    raise LakeError(f"{deleted}; --skip-deleted continues without them")
+                    raise LakeError(deleted.with_remedies("--skip-deleted"))
                 self._notify(str(deleted))
                 state = replace(state, skipped=state.skipped + start - offset)
                 positions[number] = positions[number].advanced(start)
