@@ -11,7 +11,7 @@ from typing import Any
 
 from quorumlog.wire.delays import DELIVER_AFTER, DELIVER_CANCEL, ID_BYTES_MAX, OFFSET_ID, REQUEST_HEADERS
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS, Waiting
+from quorumlog.wire.reports import ENTRY_RANGES, WAITING_COUNTS, WAITING_RECORDS, EntryRange, Waiting
 
 from .configs import Configs, Resource
 from .errors import InvalidInput, Unavailable, Unsupported
@@ -21,7 +21,7 @@ from .topics import Topics
 from .transport import Transport
 from .wording import counted
 
-__all__ = ["Cancellation", "DelayedRecord", "Delays", "Waiting"]
+__all__ = ["Cancellation", "DelayedRecord", "Delays", "EntryRange", "Waiting"]
 
 ENABLE = "quorumlog.delay.enable"
 IGNORE_HEADERS = "quorumlog.delay.ignore.headers"
@@ -88,24 +88,30 @@ class Delays:
 
         It needs DESCRIBE_CONFIGS on the topic.
         """
+        return self._of_leaders(topic, WAITING_COUNTS.name, Waiting)
 
-        def attempt() -> list[Waiting]:
+    def entry_ranges(self, topic: str) -> list[EntryRange]:
+        """Return for each partition of a topic, in order, where its log has the entries of waiting records."""
+        return self._of_leaders(topic, ENTRY_RANGES.name, EntryRange)
+
+    def _of_leaders[Report](self, topic: str, name: str, kind: type[Report]) -> list[Report]:
+        """Return a report for each partition of a topic, in order, from its leader."""
+
+        def attempt() -> list[Report]:
             described = self._topics.describe(topic)
             by_partition = {
-                entry["partition"]: typed(Waiting, entry)
+                entry["partition"]: typed(kind, entry)
                 for node in sorted(set(described.leaders().values()))
-                for entry in self._state(topic, WAITING_COUNTS.name, node)
+                for entry in self._state(topic, name, node)
             }
-            if missing := [
-                topic_partition for topic_partition in described.places() if topic_partition.partition not in by_partition
-            ]:
+            if missing := [place for place in described.places() if place.partition not in by_partition]:
                 raise Unavailable(f"{missing[0]} has no leader")
             return [by_partition[partition.number] for partition in described.partitions]
 
         return self._transport.persist(attempt)
 
     def left_out(self, topic: str, settings: Mapping[str, str]) -> str | None:
-        """Return a warning that a backup or copy of the topic omits its waiting records, or None if none waits."""
+        """Return a warning that a copy of the topic omits its waiting records, or None if none waits."""
         try:
             # Records may wait although the setting is off.
             waiting = sum(count.waiting for count in self.counts(topic)) if ENABLE in settings else 0

@@ -1,8 +1,9 @@
 """Single Fetch requests, to read stored batches without starting a consumer."""
 
 from collections.abc import Iterator
+from functools import partial
 
-from quorumlog.wire.batches import iterate_headers, read_header
+from quorumlog.wire.batches import BatchHeader, Buffer, iterate_headers, read_header, whole_batches
 from quorumlog.wire.codec import Struct
 from quorumlog.wire.codes import ApiKey, ErrorCode
 from quorumlog.wire.ids import TopicPartition
@@ -52,6 +53,29 @@ def fetch_committed(admin: Admin, place: TopicPartition, offset: int) -> tuple[b
     results = _fetch(admin, leader_of(admin.transport, place), place, offset, FETCH_BYTES, isolation_level=1)
     aborted = [(entry.first_offset, entry.producer_id) for result in results for entry in result.aborted_transactions or ()]
     return b"".join(result.records or b"" for result in results), aborted
+
+
+def committed_batches(admin: Admin, partition: TopicPartition, offsets: range) -> Iterator[tuple[BatchHeader, Buffer, bool]]:
+    """Yield each stored batch at these offsets below the last stable one, and whether its transaction is aborted."""
+
+    def attempt(offset: int) -> tuple[list[tuple[BatchHeader, Buffer]], list[tuple[int, int]]]:
+        data, aborted = fetch_committed(admin, partition, offset)
+        if not (batches := list(whole_batches(data))):
+            raise Unavailable(f"{partition} returns no committed batch for offset {offset}")
+        return batches, sorted(aborted, reverse=True)
+
+    offset = offsets.start
+    while offset < offsets.stop:
+        batches, aborted = admin.transport.persist(partial(attempt, offset))
+        aborting: set[int] = set()
+        for header, batch in batches:
+            while aborted and aborted[-1][0] <= header.last_offset:
+                aborting.add(aborted.pop()[1])
+            if header.base_offset < offsets.stop:
+                yield header, batch, header.is_transactional and header.producer_id in aborting
+            if header.is_control:
+                aborting.discard(header.producer_id)
+            offset = header.next_offset
 
 
 def _waiting(wait_s: float) -> dict[str, int]:

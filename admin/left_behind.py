@@ -10,7 +10,6 @@ from quorumlog.admin.errors import if_offered
 from quorumlog.admin.subscriptions.stored import visible_subscriptions
 from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.core import STORAGE_SETTINGS, USERS
-from quorumlog.metadata.features.delays import WAITING_RECORDS
 from quorumlog.metadata.features.mirror import MIRROR_STATE
 from quorumlog.metadata.features.shares import SUBSCRIPTION_HEADERS, SUBSCRIPTION_SECRETS
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome, StateKind
@@ -20,9 +19,6 @@ from quorumlog.wire.wording import NAMED_MAX, join_limited
 
 Finder = Callable[[Admin, Collection[str]], Iterable[str]]
 """Returns the names of the things of one kind that a cluster has, as far as they concern these topics."""
-
-RECORDS = (WAITING_RECORDS,)
-"""The kinds that are records of a topic. An operator can create the others again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,13 +58,7 @@ def find(admin: Admin, method: CopyMethod, state_kind: StateKind, topics: Collec
 def omitted(method: CopyMethod, state_kind: StateKind, names: Collection[str], most: int = NAMED_MAX) -> list[Omission]:
     """Build the omission of the named things of one kind. Return it in a list, which is empty without names."""
     message = f"{state_kind.name} ({join_limited(list(names), most)}): {state_kind.handling(method).note}"
-    return [Omission(state_kind.name, message, state_kind in RECORDS)] if names else []
-
-
-def _waiting(admin: Admin, topics: Collection[str]) -> list[str]:
-    """Describe how many delayed records wait in each topic. Records can wait although delays are switched off."""
-    counts = {topic: sum(count.waiting for count in if_offered(partial(admin.delays.counts, topic)) or ()) for topic in topics}
-    return [f"{count} in {topic}" for topic, count in counts.items() if count]
+    return [Omission(state_kind.name, message)] if names else []
 
 
 def _with_storage_settings(admin: Admin, topics: Collection[str]) -> list[str]:
@@ -107,5 +97,4 @@ FINDERS: Mapping[StateKind, Finder] = {
         subscription.name for subscription in visible_subscriptions(admin) if subscription.topic in topics
     ],
     SUBSCRIPTION_HEADERS: _with_authorization,
-    WAITING_RECORDS: _waiting,
 }

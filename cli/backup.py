@@ -72,7 +72,7 @@ def backup() -> None:
     metavar="DURATION",
     help="Delete the generations and the copies of compacted topics that were replaced longer ago than this, such as 30d.",
 )
-@allow_loss_option("Succeed even if records are left out, such as delayed ones that wait.")
+@allow_loss_option("Succeed even if records are left out, such as those deleted before they were read.")
 @dry_run
 @client_options
 @output_option
@@ -89,10 +89,10 @@ def create(
 
     The first run copies everything. Each further run, also after an interruption, continues where the last one stopped. Only
     committed records are copied, up to a consistent cut through the transactions. Each run adds a generation of the offsets,
-    rules and settings. Another cluster than that of the first run is refused, even if it has the same cluster id.
+    rules, settings and waiting delayed records. Another cluster than that of the first run is refused, even with the same id.
 
     The exit status is 1 if a topic could not be copied. The others are complete. Without --allow-loss, it is also 1 if the backup
-    lacks records: delayed ones that wait, those that were deleted before it read them, or a part of a transaction.
+    lacks records: those that were deleted before it read them, or a part of a transaction.
 
     \b
     quorumlog backup create /backups/prod --topic 'orders-*'
@@ -111,7 +111,7 @@ def create(
         with locked(directory):
             creation = Creation(admin, Catalogue(directory), patterns, TERMINAL, keep_earlier_ms=keep_earlier_ms)
             rows = _with_left_out(creation.run(), creation.left_out)
-        print_rows(list(map(_with_size, rows)), output, columns=("topic", "partitions", "new_records", "records", "size"))
+        print_rows(list(map(_with_size, rows)), output, columns=_columns(rows, "partitions", "new_records", "records"))
     _fail_on(creation.problems)
     require_consent(creation.losses, is_given=allows_loss, outcome="the backup is not complete")
 
@@ -261,9 +261,15 @@ def restore(
         if not dry_run:
             restoration.run(planned)
     rows = _with_left_out([_with_size(work.row()) for work in planned], restoration.left_out)
-    print_rows(rows, output, columns=("topic", "as", "partitions", "records", "size"))
+    print_rows(rows, output, columns=_columns(rows, "as", "partitions", "records"))
     _fail_on(restoration.problems)
     require_consent(restoration.losses, is_given=choice["allows_loss"], outcome=NOT_RESTORED)  # in a dry run
+
+
+def _columns(rows: Sequence[dict[str, Any]], *counts: str) -> tuple[str, ...]:
+    """Return the columns of a table of topics. It shows the delayed records only if there are any."""
+    delayed = ["delayed_records"] if any(row["delayed_records"] for row in rows) else []
+    return ("topic", *counts, *delayed, "size")
 
 
 def _fail_on(problems: Sequence[str]) -> None:

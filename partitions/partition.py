@@ -31,6 +31,7 @@ from quorumlog.host.ports import Disk, KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.image import PartitionState, RemoteLog, Truncation
 from quorumlog.wire.ids import LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicPartition
+from quorumlog.wire.reports import EntryRange
 
 from .appending import Appender
 from .budgets import StorageBudgets
@@ -263,6 +264,16 @@ class Partition:
     def has_delayed_records(self) -> bool:
         """Whether the local log has any control batches about delayed records, even if no record waits any more."""
         return self.log.derived.entries.newest >= 0
+
+    def entry_range(self) -> EntryRange:
+        """Return the part of the log from which a client can replay the delayed records that wait."""
+        entries = self.log.derived.entries
+        return EntryRange(
+            self.tp.partition,
+            start=entries.kept_from(self.high_watermark),
+            valid_from=entries.floor_known_from(self.high_watermark) if self.has_delayed_records else 0,
+            removed_to=max(self.log_start_offset, self.compaction.touched_to),
+        )
 
     @property
     def is_compacted(self) -> bool:

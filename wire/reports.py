@@ -205,6 +205,16 @@ class Waiting:
     now_ms: int
 
 
+@dataclass(frozen=True, slots=True)
+class EntryRange:
+    """The part of a partition's log whose entries give the delayed records that wait at an offset, if they are replayed."""
+
+    partition: int
+    start: int  # the first entry that may have a waiting record, or else the high watermark
+    valid_from: int  # at earlier offsets, records of entries below `start` may have waited too
+    removed_to: int  # retention or compaction may have removed entries below this offset
+
+
 class WaitingRecordReport(TypedDict):
     offset: int
     due_ms: int
@@ -246,6 +256,7 @@ COMPARISONS = ReportName[list[ReplicaComparison]]("quorumlog.comparison.state")
 BUCKET_CHECKS = ReportName[list[BucketCheck]]("quorumlog.remote.scrub.state")
 TIERS = ReportName[list[ReplicaTier]]("quorumlog.remote.state")
 WAITING_COUNTS = ReportName[list[Waiting]]("quorumlog.delay.state")
+ENTRY_RANGES = ReportName[list[EntryRange]]("quorumlog.delay.entries")
 WAITING_RECORDS = ReportName[list[WaitingRecordReport]]("quorumlog.delay.waiting", ":(.*)")
 """The argument is JSON: `partition`, and either `id`, or `after`, the due time and the offset of the last record seen."""
 

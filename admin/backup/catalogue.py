@@ -5,6 +5,7 @@ DIRECTORY/settings.json                     settings of brokers and groups, meta
 DIRECTORY/history.json, generations/        the source, and the state after each run (history.py)
 DIRECTORY/topics/TOPIC/topic.json           settings, and the files of each partition with their sizes and offsets
 DIRECTORY/topics/TOPIC/0-000001.records     records of partition 0 (blocks.py)
+DIRECTORY/waiting/                          the delayed records that waited, for each generation (waiting.py)
 
 Each document contains its own checksum, and is replaced in one step. What a document does not mention does not count: bytes and
 files that an interrupted run has left are removed by the next one. Only the owner can read the files.
@@ -39,6 +40,7 @@ __all__ = ["Backup", "Catalogue", "locked"]
 
 FORMAT = 1
 FORMAT_WITH_EARLIER = 2  # has earlier copies (generations.py), which older versions would ignore and delete
+FORMAT_WITH_WAITING = 3  # has delayed records (waiting.py), which older versions would not restore
 CLUSTER = ""  # in place of a topic's name
 BACKUP, SETTINGS, TOPIC, TOPICS = "backup.json", "settings.json", "topic.json", "topics"
 NO_SETTINGS = (
@@ -183,7 +185,7 @@ class Catalogue:
         if not path.exists():
             raise AdminError(f"{self.root} contains no backup: there is no {path}")
         content = read_document(path)
-        if content["format"] not in (FORMAT, FORMAT_WITH_EARLIER):
+        if content["format"] not in (FORMAT, FORMAT_WITH_EARLIER, FORMAT_WITH_WAITING):
             raise AdminError(f"{path} has a newer format than this version of quorumlog can read: {content['format']}")
         groups = content.pop("groups")
         backup = Backup(**content)

@@ -12,7 +12,7 @@ from quorumlog.admin.client import Admin
 from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import AdminError, partly
 from quorumlog.admin.groups import Commit
-from quorumlog.admin.left_behind import RECORDS, Omission, find, losses_in
+from quorumlog.admin.left_behind import Omission, find, losses_in
 from quorumlog.admin.observer import SILENT, Observer
 from quorumlog.admin.permissions import has_cluster_permission
 from quorumlog.admin.records import targets
@@ -38,6 +38,7 @@ from .catalogue import (
     BACKUP,
     CLUSTER,
     FORMAT_WITH_EARLIER,
+    FORMAT_WITH_WAITING,
     Backup,
     Catalogue,
     DiskError,
@@ -48,7 +49,7 @@ from .catalogue import (
 )
 from .completeness import losses_of
 from .continuation import next_offsets
-from .cut import Offsets
+from .cut import Ambiguous, Offsets
 from .cutting import Commits, Cut, take_cut
 from .files import TopicWriter
 from .history import Generation, History, TopicState, present_state
@@ -61,6 +62,7 @@ from .settings import read_settings
 from .source import checked_source, id_of, implied_source
 from .subscriptions import read_subscriptions, with_hidden_urls
 from .tenants import read_tenants
+from .waiting import delete_waiting, save_waiting
 
 __all__ = ["Creation"]
 
@@ -142,7 +144,7 @@ class Creation:
         self.names = chosen(list(self._replicas), patterns)
         self.problems: list[str] = []
         self.left_out: dict[str, list[Omission]] = {CLUSTER: []}
-        self._has_advised = False
+        self._waiting_counts: dict[str, int] = {}  # of the delayed records at the last cut, by topic
         self._keep_earlier_ms = keep_earlier_ms
         self._wants_all = not patterns or any(set(pattern) & set("*?[") for pattern in patterns)
 
@@ -155,7 +157,7 @@ class Creation:
         """Return the offsets to read from each selected topic. A topic that cannot be continued is added to `problems`."""
         plans = self._plan_topics(self.names)
         try:
-            self._find_left_out(CLUSTER, self.names)
+            self._find_left_out()
         except AdminError as error:
             self.problems.append(f"what the backup leaves out is not known: {error}")
         return plans
@@ -186,19 +188,17 @@ class Creation:
         self._pinned = updated_pin(self._pinned, seen)
         return seen
 
-    def _find_left_out(self, subject: str, topics: Sequence[str]) -> None:
-        """Record in `left_out` the state that a backup cannot contain, for one topic or for CLUSTER.
-
-        Omitted records are listed under their topic, so that the restore of another topic does not fail.
-        """
-        omissions = self.left_out.setdefault(subject, [])
-        for state_kind in state_kinds(CopyMethod.FILES, CopyOutcome.LEFT):
-            if (state_kind in RECORDS) == (subject != CLUSTER):
-                for omission in find(self._admin, CopyMethod.FILES, state_kind, topics):
-                    if not self._has_advised:
-                        self._has_advised = True
-                        self._notify("the advice below on what is left out applies after a restore, not now")
-                    self._note(replace(omission, message=f"left out: {omission.message}"), omissions)
+    def _find_left_out(self) -> None:
+        """Record in `left_out` the state of the cluster that a backup cannot contain."""
+        omissions = [
+            omission
+            for state_kind in state_kinds(CopyMethod.FILES, CopyOutcome.LEFT)
+            for omission in find(self._admin, CopyMethod.FILES, state_kind, self.names)
+        ]
+        if omissions:
+            self._notify("the advice below on what is left out applies after a restore, not now")
+        for omission in omissions:
+            self._note(replace(omission, message=f"left out: {omission.message}"), self.left_out[CLUSTER])
 
     def _note_unreadable(self, message: str) -> None:
         self._note(Omission("unreadable", message), self.left_out[CLUSTER])
@@ -223,10 +223,22 @@ class Creation:
         self._add_generation(previous_states, self._read_to_a_cut(), starts)
         if self._keep_earlier_ms is not None:
             self._expire(round(1000 * time.time()) - self._keep_earlier_ms)
-        rows = [_row(work.topic, work.topic.records - self._records_before[name]) for name, work in sorted(self._works.items())]
+        rows = [self._row(work.topic) for _, work in sorted(self._works.items())]
         if self._keep_earlier_ms is None and (size := sum(row["earlier_bytes"] for row in rows)):
             self._notify(f"earlier copies of compacted topics take {size_text(size)}; --keep-earlier limits their age")
         return rows
+
+    def _row(self, topic: TopicCopy) -> dict[str, Any]:
+        """Return one topic's row in the result of the run."""
+        return {
+            "topic": topic.name,
+            "partitions": len(topic.partitions),
+            "new_records": topic.records - self._records_before[topic.name],
+            "records": topic.records,
+            "delayed_records": self._waiting_counts.get(topic.name, 0),
+            "bytes": topic.size,
+            "earlier_bytes": topic.earlier_size,
+        }
 
     def _continue_history(self) -> dict[str, TopicState]:
         """Load the newest generation, and return its topics. What a version up to 0.4 has left becomes a generation first."""
@@ -256,7 +268,7 @@ class Creation:
         for work in planned:
             if not work.replaces:
                 self._catalogue.save_topic(work.topic)
-        # Records that no longer wait are missing until their topic has been read.
+        # The earlier losses of a topic stay until it has been read.
         self._settings.left_out |= {name: omissions for name, omissions in self.left_out.items() if omissions or name == CLUSTER}
         self._catalogue.save_settings(self._settings)
         self._catalogue.save(self.backup)
@@ -270,7 +282,8 @@ class Creation:
 
         A record after the cut lets compaction remove one before it. So the cut comes last, compacted topics are read first, and
         another cut is taken if that took long and offsets are missing. Another one is also taken if the cluster has deleted
-        records that the groups of the cut need. Topics in which that is likely are read before all others.
+        records that the groups of the cut need. Topics in which that is likely are read before all others. The same holds if
+        the delayed records that wait at the cut cannot be determined.
         """
         for _ in range(CUTS_MAX):
             self._copy_new_topics()
@@ -289,8 +302,12 @@ class Creation:
                     if has_gaps and work.is_compacted and time.monotonic() - cut_s >= PASS_S:
                         doubtful.append(name)
             missed = self._missed_records(cut, log_starts)
-            if not doubtful and not missed:
+            unsaved = self._save_waiting(cut)
+            if not doubtful and not missed and not unsaved:
                 break
+        for name, reason in unsaved.items():
+            message = f"{name}: the backup lacks the delayed records that wait, because {reason}"
+            self._note(Omission(WAITING_RECORDS.name, message, is_loss=True), self.left_out[name])
         for records in missed:
             self._note(Omission("deleted records", str(records), is_loss=True), self.left_out[records.partition.topic])
         if missed:
@@ -310,6 +327,27 @@ class Creation:
         if uncertain := list(self._works) if cut.doubt or cut.mirrored else doubtful:
             self._note_running_streams(uncertain)
         return cut
+
+    def _save_waiting(self, cut: Cut) -> dict[str, Ambiguous]:
+        """Store the delayed records that wait at the cut. Return the topics for which that needs another cut, with the reason."""
+        self._waiting_counts = {}
+        unsaved = {}
+        for name, work in list(self._works.items()):
+            with self._reporting(name):
+                try:
+                    count = save_waiting(self._admin, self._catalogue, self._history.next_number, work.topic, cut)
+                except Ambiguous as reason:
+                    unsaved[name] = reason
+                else:
+                    self._waiting_counts[name] = count
+        if any(self._waiting_counts.values()):
+            self._raise_format(FORMAT_WITH_WAITING)
+        return unsaved
+
+    def _raise_format(self, least: int) -> None:
+        if self.backup.format < least:
+            self.backup.format = least
+            self._catalogue.save(self.backup)
 
     def _log_starts(self) -> Offsets:
         """Fetch the first offset of each partition that the run has read, if the partition still has a leader."""
@@ -355,8 +393,6 @@ class Creation:
             raise AdminError("it was deleted during the run, or a partition has no leader. Repeat the command")
         if ends == {number: copied.next for number, copied in topic.partitions.items()}:
             return False
-        if not any(omission.kind == WAITING_RECORDS.name for omission in self.left_out[topic.name]):
-            self._find_left_out(topic.name, [topic.name])
         began_ms = round(1000 * time.time())
         spans = self._missing_spans(topic)
         if not spans.keys() >= ends.keys():
@@ -416,7 +452,8 @@ class Creation:
         topic = work.topic
         places = (TopicPartition(topic.name, number) for number in topic.partitions)
         starts = {place.partition: log_starts[place] for place in places if place in log_starts}
-        state = replace(present_state(topic, now_ms), ends={}, starts=starts, expires_ms=work.expires_ms)
+        waiting_in = self._history.next_number if self._waiting_counts.get(topic.name) else None
+        state = replace(present_state(topic, now_ms), ends={}, starts=starts, expires_ms=work.expires_ms, waiting_in=waiting_in)
         if previous is None:
             return state
         state = replace(state, starts=previous.starts | starts)  # a partition may have no leader now
@@ -431,9 +468,13 @@ class Creation:
         return replaced | (set(self.backup.topics) - topic_ids.keys())
 
     def _expire(self, oldest_ms: int) -> None:
-        """Delete the generations, and then the earlier copies, that no restore to `oldest_ms` or a later time needs."""
+        """Delete the generations, delayed records and earlier copies that no restore to `oldest_ms` or a later time needs."""
+        stored = self._history.waiting_in(self._history.outdated(oldest_ms))
         self._history.expire(oldest_ms)
-        oldest_states = self._history.load(self._history.index.entries[0].number).topics
+        oldest = self._history.index.entries[0].number
+        oldest_states = self._history.load(oldest).topics
+        for generation, name in sorted(stored - self._history.waiting_in([oldest])):
+            delete_waiting(self._catalogue, generation, name)
         for name, work in self._works.items():
             if any(partition.earlier for partition in work.topic.partitions.values()):
                 generations.expire(work.topic, min(oldest_ms, oldest_states[name].time_ms) if name in oldest_states else 0)
@@ -487,7 +528,7 @@ class Creation:
                 "the topic was deleted and created again, replaced by a mirror, or restored since the last run. "
                 "Keep this directory for the old records, and back up all topics into another directory from now on"
             )
-        self._find_left_out(name, [name])
+        self.left_out.setdefault(name, [])
         old_values = {**values, **self._settings.inherited.get(name, {}), **(old.settings if old else {})}
         self._settings.inherited[name] = {key: values[key] for key in CLUSTER_NAMES if key in described and key not in settings}
         is_compacted = "compact" in values["cleanup.policy"]
@@ -632,9 +673,8 @@ class Creation:
         now_ms = round(1000 * time.time())
         if work.replaces:
             generations.complete(work.topic, now_ms)
-        if work.topic.earlier_size and self.backup.format < FORMAT_WITH_EARLIER:
-            self.backup.format = FORMAT_WITH_EARLIER
-            self._catalogue.save(self.backup)
+        if work.topic.earlier_size:
+            self._raise_format(FORMAT_WITH_EARLIER)
 
     def _add_settings(self, groups: Sequence[str]) -> None:
         """Read the settings of brokers and groups, the tenants and the subscriptions into the backup."""
@@ -649,15 +689,3 @@ class Creation:
             self._note_unreadable(f"broker {node} is down: the backup has its settings only if an earlier run has read them")
             if node in earlier:
                 self._settings.resources["broker"][node] = earlier[node]
-
-
-def _row(topic: TopicCopy, new_records: int) -> dict[str, Any]:
-    """Return one topic's row in the result of a backup run."""
-    return {
-        "topic": topic.name,
-        "partitions": len(topic.partitions),
-        "new_records": new_records,
-        "records": topic.records,
-        "bytes": topic.size,
-        "earlier_bytes": topic.earlier_size,
-    }

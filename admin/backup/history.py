@@ -6,6 +6,8 @@ DIRECTORY/generations/000001.json   offsets, rules and settings, and where each 
 A generation counts when the list names it. `backup.json` and `settings.json` then get the same state, for versions up to 0.4.
 """
 
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from uuid import UUID
@@ -33,6 +35,7 @@ class TopicState:
     erased: dict[int, int] = field(default_factory=dict)  # by partition: the offset before which a client has deleted the records
     starts: dict[int, int] = field(default_factory=dict)  # by partition: the start of its log; versions up to 0.6 store none
     expires_ms: int | None = None  # the least age at which the topic's retention deleted records
+    waiting_in: int | None = None  # the generation whose run has stored the delayed records that wait, if any do
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +96,11 @@ class History:
         """Return the number of the newest generation, or None if there is none, or an older version has made a later run."""
         return self.index.entries[-1].number if backup.finished_ms in self.index.finished_ms else None
 
+    @property
+    def next_number(self) -> int:
+        """The number that the next generation will get."""
+        return self.index.entries[-1].number + 1 if self.index.entries else 1
+
     def has(self, number: int | None) -> bool:
         return any(entry.number == number for entry in self.index.entries)
 
@@ -114,7 +122,7 @@ class History:
     ) -> None:
         """Store a generation, and make it the newest."""
         backup = generation.backup
-        number = self.index.entries[-1].number + 1 if self.index.entries else 1
+        number = self.next_number
         write_document(self._folder / _file_name(number), msgspec.to_builtins(generation))
         topics = sum(not state.is_deleted for state in generation.topics.values())
         groups = len({*backup.groups, *(row[0] for row in generation.settings.share_starts)})
@@ -125,11 +133,27 @@ class History:
         self.index.finished_ms = [self._catalogue.load().finished_ms, backup.finished_ms]
         self._save()
 
-    def expire(self, oldest_ms: int) -> None:
-        """Delete the generations that a complete one had replaced by `oldest_ms`."""
+    def waiting_in(self, numbers: Iterable[int]) -> set[tuple[int, str]]:
+        """Return the stored delayed records that these generations need: each time a generation and a topic.
+
+        A damaged generation needs none.
+        """
+        stored = set[tuple[int, str]]()
+        for number in numbers:
+            with suppress(DamagedFile):
+                stored |= {(state.waiting_in, name) for name, state in self.load(number).topics.items() if state.waiting_in}
+        return stored
+
+    def outdated(self, oldest_ms: int) -> list[int]:
+        """Return the numbers of the generations that a complete one had replaced by `oldest_ms`."""
         entries = self.index.entries
         first = max((index for index, entry in enumerate(entries) if entry.is_complete and entry.time_ms <= oldest_ms), default=0)
-        del entries[:first]
+        return [entry.number for entry in entries[:first]]
+
+    def expire(self, oldest_ms: int) -> None:
+        """Delete the generations that are `outdated`."""
+        entries = self.index.entries
+        del entries[: len(self.outdated(oldest_ms))]
         self._save()
         for name in self._file_names():
             number = name.removesuffix(".json")

@@ -2,7 +2,7 @@
 
 A document in the directory says which topics this command has created, and how far it is with them:
 
-COPYING     records are written; the ends of the partitions say how many
+COPYING     records are written; the ends of the partitions say how many. With `is_delaying`, only delayed ones are missing
 RECORDS     all records are there, and the final settings; the groups' offsets may be missing
 DONE
 """
@@ -21,6 +21,7 @@ from .blocks import BackupPath
 from .catalogue import Backup, Catalogue, Settings, TopicCopy, chosen, write_document
 from .settings import Change
 from .subscriptions import Subscriptions
+from .waiting import Waiting
 
 COPYING, RECORDS, DONE = "copying", "records", "done"
 UNKNOWN_ID = ""  # the command was interrupted before it knew the topic's id
@@ -66,6 +67,7 @@ class Target:
     exists: bool
     heads: dict[int, int] | None = None  # records of each partition that are written before deduplication is turned on
     growth: str = ""  # the setting, with the old offsets
+    waiting: Waiting | None = None  # the delayed records to send again
 
     @property
     def records(self) -> int:
@@ -74,7 +76,8 @@ class Target:
     def row(self) -> dict[str, Any]:
         """Return the topic's row in the report of a restore. The size is that in the backup, of all records."""
         counts = {"partitions": len(self.counts), "records": self.records, "bytes": self.source.size}
-        return {"topic": self.source.name, "as": self.topic.name, **counts}
+        delayed_count = self.waiting.topic.records if self.waiting else 0
+        return {"topic": self.source.name, "as": self.topic.name, **counts, "delayed_records": delayed_count}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -40,6 +40,7 @@ from .schema_ids import SCHEMAS, append_to_registry, plan_merge, saved_registry,
 from .settings import Change, differing_keys, plan_settings
 from .steps import run_steps
 from .subscriptions import Subscriptions, plan_subscriptions
+from .waiting import Waiting
 
 __all__ = ["Choice", "Restoration", "Target"]
 
@@ -410,17 +411,21 @@ class Restoration:
             if offsets[0] < copy.next
         )
         counts = self._counts(source, until_ms)
+        state = self._generation.topics.get(old) if self._generation else None
+        waiting = Waiting.load(self._catalogue, state.waiting_in, old) if state and state.waiting_in else None
         topic = targets.plan_topic(
             self._admin,
             new,
             partitions=len(counts),
             replicas=source.replicas,
             settings={**targets.without_growth(source.settings), **self._choice.settings},
-            largest=source.largest,
+            largest=max(source.largest, waiting.topic.largest if waiting else 0),
         )
         target = Target(source, topic, counts, until_ms, begun, exists=new in self._cluster.topics)
         if begun is not None:
             _check_continues(target, begun)
+        if waiting is not None:
+            omissions += self._plan_waiting(target, waiting)
         self.left_out[old] = list(dict.fromkeys([*omissions, *self._lacking_records(target), *self._lacking_values(target)]))
         if begun is None or begun["stage"] == COPYING:
             target.topic = self._as_it_exists(target) if target.exists else self._with_inherited(target)
@@ -429,10 +434,24 @@ class Restoration:
             self._plan_growth(target)
         return target
 
-    def _lacking_records(self, target: Target) -> list[Omission]:
-        """Return the records that the backup of a topic lacks, such as delayed ones that were still waiting.
+    def _plan_waiting(self, target: Target, waiting: Waiting) -> list[Omission]:
+        """Plan to send the delayed records of the generation again, and return the losses if they do not fit the restore."""
+        records = f"{target.source.name}: {counted(waiting.topic.records, 'delayed record')} that waited in the last run"
+        if not if_offered(self._admin.features.is_quorumlog):
+            return [Omission(WAITING_RECORDS.name, f"{records} cannot be restored: this cluster has no delays", is_loss=True)]
+        if target.until_ms is not None:
+            message = f"{records} cannot be restored with --until; --generation has those of its time"
+            return [Omission(WAITING_RECORDS.name, message, is_loss=True)]
+        target.waiting = waiting
+        if self._with_later_records:
+            message = f"{records} may be delivered twice, because an interrupted run has copied later records"
+            return [Omission(WAITING_RECORDS.name, f"{message}; --generation {self._number} avoids that", is_loss=True)]
+        return []
 
-        The backup knows at most how many records waited during its last run.
+    def _lacking_records(self, target: Target) -> list[Omission]:
+        """Return the records that the backup of a topic lacks.
+
+        The backup knows the delayed records only for the cuts of its generations.
         """
         name = target.source.name
         stored = self._settings.left_out.get(target.source.name)

@@ -15,6 +15,7 @@ from .blocks import BackupPath
 from .event_ids import WINDOW
 from .job import COPYING, RECORDS, UNKNOWN_ID, Job, Target
 from .schema_ids import SCHEMAS, skip_schema_ids
+from .waiting import send_waiting
 
 AT_ONCE = 8  # partitions: each has one block in memory
 
@@ -33,13 +34,19 @@ def restore_topic(job: Job, target: Target) -> None:
 
 
 def _copy(job: Job, target: Target) -> None:
-    """Write the records that the topic still lacks, and apply its final settings."""
+    """Write the records that the topic still lacks, then the delayed ones, and apply its final settings."""
     name = target.topic.name
-    if target.heads is not None:
-        _write(job, target, target.heads)
-        targets.set_everywhere(job.admin, name, WINDOW, target.topic.settings[WINDOW])
-    _write(job, target, target.counts)
-    _checked_ends(job, target, is_over=True)
+    state = job.states[name]
+    if not state.get("is_delaying"):
+        if target.heads is not None:
+            _write(job, target, target.heads)
+            targets.set_everywhere(job.admin, name, WINDOW, target.topic.settings[WINDOW])
+        _write(job, target, target.counts)
+        _checked_ends(job, target, is_over=True)
+    if target.waiting is not None:
+        state["is_delaying"] = True  # from here on, the ends of the partitions no longer count records
+        job.save()
+        send_waiting(job.admin, target.waiting, name, target.counts)
     targets.settle(job.admin, name, target.topic.settings)
 
 

@@ -1,5 +1,6 @@
 """Verifies a backup by reading every byte of it."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from quorumlog.admin.observer import SILENT, Observer
@@ -9,6 +10,7 @@ from .catalogue import Backup, Catalogue, Settings, TopicCopy
 from .completeness import losses_of
 from .files import problems
 from .history import History
+from .waiting import Waiting
 
 __all__ = ["Findings", "check"]
 
@@ -61,8 +63,23 @@ def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
                     findings.problems += problems(catalogue.folder(name), copy, number)
                 advance(partition.records)
     if not findings.problems:
+        findings.problems += _problems_of_waiting(catalogue)
+    if not findings.problems:
         findings.losses = _losses(catalogue, backup, topics)
     return findings
+
+
+def _problems_of_waiting(catalogue: Catalogue) -> Iterator[str]:
+    """Read the delayed records of all generations, and yield a message for each missing or damaged file."""
+    history = History(catalogue)
+    for generation, name in sorted(history.waiting_in(entry.number for entry in history.index.entries)):
+        try:
+            waiting = Waiting.load(catalogue, generation, name)
+        except DamagedFile as error:
+            yield str(error)
+            continue
+        for number, partition in waiting.topic.partitions.items():
+            yield from problems(waiting.catalogue.folder(name), partition, number)
 
 
 def _losses(catalogue: Catalogue, backup: Backup, topics: list[TopicCopy]) -> list[str]:

@@ -13,26 +13,21 @@ from itertools import chain
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import NotFound, Refused, Unavailable
-from quorumlog.admin.fetching import BATCH_BYTES_MAX, fetch_committed
+from quorumlog.admin.fetching import BATCH_BYTES_MAX, committed_batches, fetch_committed
 from quorumlog.admin.metadata import Topic, leaders
 from quorumlog.admin.observer import Observer
 from quorumlog.admin.producing import produce_batch
 from quorumlog.admin.records import targets
 from quorumlog.admin.topics import Watermarks
 from quorumlog.metadata.topics import NAME_LENGTH_MAX
-from quorumlog.wire.batches import BatchError, BatchHeader, Buffer, read_header, whole_batches
+from quorumlog.wire.batches import BatchError, BatchHeader, Buffer
 from quorumlog.wire.codes import ApiKey, ErrorCode
-from quorumlog.wire.delays import DELIVER_AT, DELIVER_CANCEL
 from quorumlog.wire.fetch import MIRROR_CLIENT_ID_PREFIX
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.delay_entries import (
-    CANCELLATION,
     PAIRED,
     EntryType,
-    Item,
-    batch_of_records,
-    encode_as_records,
+    as_sent,
     is_completed,
     is_entry,
     read_entry,
@@ -119,7 +114,7 @@ def _records(admin: Admin, partition: TopicPartition, tail: range, begun: Mappin
     start = max(log.start, min([tail.start - 1, *begun.values()]))  # the tail may begin with the batch of an entry
     previous: tuple[BatchHeader, Buffer] | None = None
     try:
-        for header, batch, is_aborted in _batches(admin, partition, range(start, tail.stop)):
+        for header, batch, is_aborted in committed_batches(admin, partition, range(start, tail.stop)):
             is_wanted = header.base_offset >= (
                 begun.get(header.producer_id, tail.start) if header.is_transactional else tail.start
             )
@@ -138,38 +133,9 @@ def _records_of(header: BatchHeader, batch: Buffer, previous: tuple[BatchHeader,
     entry = read_entry(previous[1])
     if entry.kind not in PAIRED:
         return records
-    return chain((_as_sent(item, previous[0]) for item in entry.items), records) if entry.kind is EntryType.PARKED else iter(())
-
-
-def _as_sent(item: Item, entry: BatchHeader) -> Record:
-    """Return a delayed record or a cancellation with the headers that have the same effect in another topic."""
-    if item.due_ms == CANCELLATION:
-        return Record(timestamp=entry.max_timestamp, key=None, value=None, headers=((DELIVER_CANCEL, item.id),))
-    batch = batch_of_records(encode_as_records([item], DELIVER_AT), 1, entry.max_timestamp, Compression.NONE)
-    return next(iterate_records(batch, read_header(batch), decompressed_bytes_max=BATCH_BYTES_MAX))
-
-
-def _batches(admin: Admin, partition: TopicPartition, offsets: range) -> Iterator[tuple[BatchHeader, Buffer, bool]]:
-    """Yield each stored batch at these offsets, and whether its transaction is aborted."""
-
-    def fetch(offset: int) -> tuple[list[tuple[BatchHeader, Buffer]], list[tuple[int, int]]]:
-        data, aborted = fetch_committed(admin, partition, offset)
-        if not (batches := list(whole_batches(data))):
-            raise Unavailable(f"{partition} returns no committed batch for offset {offset}")
-        return batches, sorted(aborted, reverse=True)
-
-    offset = offsets.start
-    while offset < offsets.stop:
-        batches, aborted = admin.transport.persist(partial(fetch, offset))
-        aborting: set[int] = set()
-        for header, batch in batches:
-            while aborted and aborted[-1][0] <= header.last_offset:
-                aborting.add(aborted.pop()[1])
-            if header.base_offset < offsets.stop:
-                yield header, batch, header.is_transactional and header.producer_id in aborting
-            if header.is_control:
-                aborting.discard(header.producer_id)
-            offset = header.next_offset
+    if entry.kind is EntryType.DELIVERED:
+        return iter(())
+    return chain((as_sent(item, previous[0].max_timestamp) for item in entry.items), records)
 
 
 def _in_batches(records: Iterator[Record]) -> Iterator[list[Record]]:

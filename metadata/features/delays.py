@@ -4,7 +4,7 @@ from ..configs.setting import flag_setting, int_setting, long_setting
 from .core import TOPICS
 from .declaration import Declaration, Switch
 from .internal import INTERNAL
-from .state_kind import INCLUDED, CopyOutcome, Handling, StateKind, not_carried
+from .state_kind import INCLUDED, CopyOutcome, Handling, StateKind
 
 DELAY_ENABLE, DELAY_MAX, DELAY_WAITING_MAX = (f"quorumlog.delay.{name}" for name in ("enable", "max.ms", "waiting.max"))
 IGNORE_HEADERS = "quorumlog.delay.ignore.headers"
@@ -51,7 +51,7 @@ WAITING_RECORDS = StateKind(
     needs=(TOPICS,),
     mirror=Handling(CopyOutcome.INCLUDED, "the copy delivers none until the mirror ends"),
     bucket=INCLUDED,
-    files=not_carried("send them again, or move the topic with a mirror"),
+    files=Handling(CopyOutcome.INCLUDED, "those that are due by then are delivered at once"),
     translation="A mirror and a bucket keep the offsets by which they can be cancelled.",
 )
 

@@ -49,6 +49,11 @@ class EntryIndex:
         row = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
         return 0 if row is None else int.from_bytes(row[1], "big")
 
+    def floor_known_from(self, end: Offset) -> Offset:
+        """Return the offset after the last FLOOR entry below `end`, or 0."""
+        row = self._store.floor(self._keys.floor(end - 1), self._keys.floor(0)) if end > 0 else None
+        return 0 if row is None else self._keys.number_of(row[0]) + 1
+
     def kept_from(self, committed_end: Offset) -> Offset:
         """Return the offset of the first entry that may still have a waiting record, or else `committed_end`.
 

@@ -1,6 +1,5 @@
 """Tests that a backup keeps the state that refers to its records, reports omissions, and can restore earlier times."""
 
-import json
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -16,7 +15,6 @@ from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.backup.catalogue import Catalogue
 from quorumlog.admin.backup.files import TopicWriter
 from quorumlog.admin.backup.steps import STEPS
-from quorumlog.admin.configs import Resource
 from quorumlog.admin.growth import begin_growth, finish_growth
 from quorumlog.admin.left_behind import FINDERS
 from quorumlog.admin.records.letters import REPLAYED, read_letters
@@ -27,7 +25,6 @@ from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.testing import Cluster
 from tests.admin.backing_up import ask, send, values
-from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -114,32 +111,6 @@ def test_a_subscription_comes_back_paused_and_without_its_secret(cluster: Cluste
             control.resume(restored, "billing")
         control.alter(restored, "billing", endpoint)
         ask(new, "subscriptions resume billing")
-
-
-@pytest.mark.slow
-def test_delayed_records_are_reported_as_a_loss_until_a_backup_has_read_them(
-    cluster: Cluster, admin: Admin, tmp_path: Path
-) -> None:
-    cluster.create_topic("plain")
-    cluster.create_topic("timers", configs={"quorumlog.delay.enable": "true"})
-    send(cluster, "timers", "a", headers={"deliver-after-ms": "600000"})
-    admin.configs.alter(Resource.topic("timers"), {"quorumlog.delay.enable": None})
-    create, restore = f"backup create {tmp_path} --topic", f"backup restore {tmp_path} --prefix new- --topic"
-    for line in (f"{create} timers --dry-run", f"{create} timers", f"{restore} timers --dry-run"):
-        done = ask(cluster, f"{line} --output json", status=1)
-        [omission] = [one for one in json.loads(done.stdout)[0]["left_out"] if one["is_loss"]]
-        assert "(1 in timers)" in omission["message"] and omission["message"] in done.stderr
-        ask(cluster, f"{line} --allow-loss")
-    ask(cluster, f"{create} plain")
-    ask(cluster, f"{restore} plain")
-    cluster.advance(601)
-    wait_until(lambda: values(cluster, "timers"))
-    with mock.patch.object(TopicWriter, "append", side_effect=KeyboardInterrupt):
-        ask(cluster, f"{create} timers", status=1)
-    ask(cluster, f"{restore} timers --dry-run", status=1)
-    ask(cluster, f"{create} timers")
-    ask(cluster, f"{restore} timers")
-    assert values(cluster, "new-timers") == "a"
 
 
 def now() -> str:

@@ -21,6 +21,7 @@ Its next leader copies the missing batch, so such an entry counts unless the end
 
 import struct
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -36,10 +37,11 @@ from quorumlog.wire.batches import (
     check_crc,
     read_header,
 )
+from quorumlog.wire.delays import DELIVER_AT, DELIVER_CANCEL
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import Compression, compress, decompress
 from quorumlog.wire.records.producer_reset import is_reset
-from quorumlog.wire.records.record import Record, build_batch, keys_and_values, signed_varint
+from quorumlog.wire.records.record import Record, build_batch, iterate_records, keys_and_values, signed_varint
 from quorumlog.wire.records.rewriting import rebuilt, with_header
 
 VERSION = 0
@@ -192,6 +194,15 @@ def batch_of_records(data: bytes, count: int, wall_ms: int, compression: Compres
     length = HEADER_SIZE - LENGTH_OVERHEAD
     header = BatchHeader(0, length, -1, MAGIC, 0, 0, count - 1, wall_ms, wall_ms, NO_PRODUCER, -1, NO_SEQUENCE, count)
     return rebuilt(header, data, record_count=count, newest_timestamp=wall_ms, compression=compression, level=level)
+
+
+def as_sent(item: Item, time_ms: int) -> Record:
+    """Return a delayed record or a cancellation with the headers that have the same effect in another topic."""
+    if item.due_ms == CANCELLATION:
+        return Record(item.origin, time_ms, headers=((DELIVER_CANCEL, item.id),))
+    batch = batch_of_records(encode_as_records([item], DELIVER_AT), 1, time_ms, Compression.NONE)
+    (record,) = iterate_records(batch, read_header(batch), decompressed_bytes_max=len(batch))
+    return replace(record, offset=item.origin)
 
 
 def encode_targets(targets: Iterable[CancellationTarget]) -> bytes:

@@ -1,4 +1,4 @@
-"""Reports the delayed records of the partitions that this node leads: their counts, and pages of them."""
+"""Reports the delayed records of the partitions that this node leads: their counts, pages of them, and their entries."""
 
 import json
 from itertools import islice
@@ -12,7 +12,7 @@ from quorumlog.wire.delays import ID_BYTES_MAX
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
 from quorumlog.wire.records.delay_entries import Item
-from quorumlog.wire.reports import WAITING_COUNTS, WAITING_RECORDS, Waiting, WaitingRecordReport
+from quorumlog.wire.reports import ENTRY_RANGES, WAITING_COUNTS, WAITING_RECORDS, EntryRange, Waiting, WaitingRecordReport
 
 from ...clocks.clocks import Clocks
 from ...leading.leading import Leading
@@ -27,7 +27,7 @@ TIME_MAX = 1 << 61
 
 
 class WaitingReports:
-    """The reports about a topic's waiting delayed records: their counts per partition, and pages of the records."""
+    """The reports about a topic's waiting delayed records: their counts, pages of them, and their place in the log."""
 
     def __init__(self, leading: Leading, runners: PartitionTasks[Runner], clocks: Clocks) -> None:
         self._replicas = leading.replicas
@@ -39,6 +39,7 @@ class WaitingReports:
         return [
             Reporter(WAITING_COUNTS, ResourceKind.TOPIC, self._counts),
             Reporter(WAITING_RECORDS, ResourceKind.TOPIC, self._page),
+            Reporter(ENTRY_RANGES, ResourceKind.TOPIC, self._entry_ranges),
         ]
 
     def _counts(self, question: ReportRequest) -> list[Waiting]:
@@ -51,6 +52,15 @@ class WaitingReports:
                 count, size, due_ms = (0, 0, None) if table is None else (table.count, table.size, table.next_due_ms())
                 counts.append(Waiting(partition.tp.partition, count, size, due_ms, now_ms))
         return counts
+
+    def _entry_ranges(self, question: ReportRequest) -> list[EntryRange]:
+        """Report where the log has the entries of the topic's waiting records, for each partition led here."""
+        ranges = []
+        for partition in self._replicas.of_topic(question.resource, self._cluster.image):
+            if partition.role is ReplicaRole.LEADER:
+                partition.status.check_undamaged()
+                ranges.append(partition.entry_range())
+        return ranges
 
     def _page(self, question: ReportRequest) -> list[WaitingRecordReport]:
         """Report one page of a partition's waiting records, by id or by due time. The client needs READ on the topic."""
