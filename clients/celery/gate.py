@@ -61,6 +61,11 @@ class Gate:
         """Return the tasks that may be acknowledged, but have not begun. They are lost if the worker ends now."""
         return [*self._confirming, *self.in_transit()]
 
+    @property
+    def is_confirming(self) -> bool:
+        """Whether a task that may be acknowledged still waits for the cluster."""
+        return bool(self._confirming)
+
     def in_transit(self) -> list[Request]:
         """Return the acknowledged tasks that the pool has not begun yet. Celery discards them when it reconnects."""
         self.free_slots()
@@ -147,4 +152,13 @@ class Gate:
 
 
 def _is_worker_stopping() -> bool:
-    return any(flag is not None and flag is not False for flag in (state.should_stop, state.should_terminate))
+    return _is_set(state.should_stop) or is_worker_terminating()
+
+
+def is_worker_terminating() -> bool:
+    """Return whether the worker has been told to end without waiting for its tasks, which Celery calls a cold shutdown."""
+    return _is_set(state.should_terminate)
+
+
+def _is_set(flag: object) -> bool:
+    return flag is not None and flag is not False  # it has the exit status, which can be 0

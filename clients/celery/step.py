@@ -14,7 +14,7 @@ from celery.worker.consumer import Consumer
 from celery.worker.request import Request
 
 from .channel import CONFIRM_S
-from .gate import Gate
+from .gate import Gate, is_worker_terminating
 from .task_queues import add_worker_app
 
 logger = logging.getLogger(__name__)
@@ -23,6 +23,7 @@ TICK_S = 0.5
 SETTLE_CHECK_S = 0.01
 TRANSIT_MAX_S = 10.0  # for the pool to begin its tasks before a reconnection; then the worker goes on without one
 OUTAGE_MAX_S = 15.0  # then a new leader may have given the worker's tasks to others
+STOP_MAX_S = 3600.0  # for a warm shutdown that waits for the end of an outage
 BLOCKED_WARNING_S = 40.0  # the default session timeout, less the interval of heartbeats
 RESERVE_MAX = 250  # tasks beyond the size of the pool; the workers of a queue share a limited number of locks
 
@@ -42,7 +43,7 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
         self._is_tick_due = False
         self._has_started = False
         self._failure: Exception | None = None  # it has closed the gate, so it is raised even if its cause ends
-        self._failed_at = self._settle_until = self._ticked_at = inf
+        self._failed_at = self._stopping_since = self._ticked_at = inf
         self._overdue: set[Request] = set()  # tasks in transit for which a reconnection is postponed
         consumer.on_task_request = self._gate.add
         consumer.loop = partial(self._run_loop, consumer, consumer.loop)
@@ -137,11 +138,19 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
         reset()
 
     def _settle(self, consumer: Consumer) -> None:
-        """Let the acknowledged tasks begin before a warm shutdown closes the pool."""
+        """Let the acknowledged tasks begin before a warm shutdown closes the pool. That outlasts an outage of the cluster."""
         self._gate.close()
         self._failure = None
-        self._settle_until = min(self._settle_until, time.monotonic() + CONFIRM_S)
-        while self._gate.unbegun() and time.monotonic() < self._settle_until:
+        self._stopping_since = min(self._stopping_since, time.monotonic())
+        pool_deadline = self._stopping_since + CONFIRM_S
+        has_warned = False
+        while self._gate.unbegun() and time.monotonic() < pool_deadline and not is_worker_terminating():
+            waited_s = time.monotonic() - self._stopping_since
+            if self._gate.is_confirming and waited_s < STOP_MAX_S:
+                pool_deadline = time.monotonic() + CONFIRM_S
+                if waited_s > CONFIRM_S and not has_warned:
+                    has_warned = True
+                    logger.warning("the worker stops when the cluster has confirmed its last tasks")
             if consumer.hub is not None:
                 consumer.hub.run_once()
             elif not self._gate.advance():

@@ -165,3 +165,24 @@ def test_a_task_in_doubt_waits_for_a_thread(worker, monkeypatch):
         request = worker.receive(is_confirmed=False, claims=MagicMock())
     assert worker.passed == []
     wait_until(lambda: worker.tick() or worker.passed == [request])
+
+
+def test_a_warm_shutdown_waits_for_the_end_of_an_outage(worker, monkeypatch, caplog):
+    monkeypatch.setattr(step, "CONFIRM_S", 0.5)
+    claims = MagicMock()
+    claims.win.side_effect = lambda *_: wait_until(lambda: "stops when the cluster has confirmed" in caplog.text)
+    request = worker.receive(is_confirmed=False, claims=claims)
+    with pytest.raises(WorkerShutdown):
+        worker.consumer.loop()
+    assert worker.passed == [request]
+
+
+def test_a_cold_shutdown_ends_that_wait_and_names_the_task(worker, monkeypatch, caplog):
+    claims = MagicMock()
+    claims.win.side_effect = lambda _locked, stopped: not stopped.wait(60)
+    request = worker.receive(is_confirmed=False, claims=claims)
+    monkeypatch.setattr(state, "should_terminate", 0)
+    with pytest.raises(WorkerShutdown):
+        worker.consumer.loop()
+    worker.step.shutdown(worker.consumer)
+    assert f"[{request.id}] may be lost" in caplog.text
