@@ -1,13 +1,14 @@
 """Exports records as JSON lines that `quorumlog produce --input json` reads, or as CSV for a spreadsheet.
 
-A spreadsheet respects a quotation mark only at the start of a cell. So CSV must have the separator that the spreadsheet expects:
-otherwise it would split a value such as `a;=1+1`, and compute the second part.
+A spreadsheet respects a quotation mark only at the start of a cell. If it expects another separator, it splits a value such as
+`a;=1+1`, and computes the second part. So a value in which such a part could call a function or a program is encoded.
 """
 
 import base64
 import csv
 import io
 import json
+import re
 from collections.abc import Iterable, Sequence
 from typing import Literal
 
@@ -23,6 +24,9 @@ from .shown import time_of
 Separator = Literal[",", ";"]
 COLUMNS = ("partition", "offset", "time", "key", "key_form", "value", "value_form", "headers")
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"  # without it, Excel does not read UTF-8
+INNER_CALLS = {  # by the separator of the file: a formula with a call, behind the other separator or a line end
+    separator: re.compile(rf'[{other}\r\n][ \t"]*+[=+\-@][^{other}\r\n(|]*+[(|]') for separator, other in (",;", ";,")
+}
 
 
 def json_lines(messages: Iterable[Message]) -> bytes:
@@ -40,21 +44,25 @@ def csv_rows(messages: Iterable[Message], decoder: LenientDecoder, separator: Se
 
     The columns `key_form` and `value_form` are text, base64 or null.
     """
-    return _csv((_row(message, decoder) for message in messages), separator)
+    return _csv((_row(message, decoder, separator) for message in messages), separator)
 
 
-def _row(message: Message, decoder: LenientDecoder) -> Sequence[object]:
-    key, value = (_cells(decoder.decoded(message, part)) for part in (KEY, VALUE))
+def _row(message: Message, decoder: LenientDecoder, separator: Separator) -> Sequence[object]:
+    key, value = (_cells(decoder.decoded(message, part), separator) for part in (KEY, VALUE))
     headers = json.dumps(record_fields(message)["headers"], ensure_ascii=False) if headers_of(message) else ""
+    if INNER_CALLS[separator].search(headers):
+        headers = headers.replace("(", r"\u0028").replace("|", r"\u007c")
     offset = message.offset() or 0
     return message.partition(), offset if offset < 10**15 else _text(str(offset)), time_of(message), *key, *value, _text(headers)
 
 
-def _cells(content: bytes | None) -> tuple[str, str]:
+def _cells(content: bytes | None, separator: Separator) -> tuple[str, str]:
     """Return the two CSV cells of a key or a value: its text and its form."""
     if content is None:
         return "", "null"
-    return (_text(content.decode()), "text") if is_text(content) else (_text(base64.b64encode(content).decode()), "base64")
+    if is_text(content) and not INNER_CALLS[separator].search(text := content.decode()):
+        return _text(text), "text"
+    return _text(base64.b64encode(content).decode()), "base64"
 
 
 def _text(text: str) -> str:

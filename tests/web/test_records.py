@@ -1,5 +1,6 @@
 """Tests of the console's API for records: browse, search, tail, export, produce and replay."""
 
+import base64
 import csv
 import io
 import json
@@ -215,6 +216,17 @@ def test_a_csv_export_is_exact_and_has_no_formula_for_a_spreadsheet_with_its_sep
     content = export(api, filled(cluster, [{"key": one, "value": one} for one in values]), format="csv", separator=separator)
     rows = list(csv.DictReader(io.StringIO(content.decode("utf-8-sig"), newline=""), delimiter=separator))
     assert [(row["key"], row["value"]) for row in rows] == [(one, one) for one in values]
+
+
+@pytest.mark.parametrize(("separator", "other"), [",;", ";,"])
+def test_a_csv_export_has_no_call_for_a_spreadsheet_with_another_separator(api, cluster, separator, other):
+    values = [f'a{other}=HYPERLINK("x")', f'a{other} "@SUM(1)', "a\n-cmd|x"]
+    records = [{"value": one, "headers": [("name", f"a{other}=SUM(1)".encode())]} for one in values]
+    text = export(api, filled(cluster, records), format="csv", separator=separator).decode("utf-8-sig")
+    rows = list(csv.DictReader(io.StringIO(text, newline=""), delimiter=separator))
+    assert "(" not in text and "|" not in text
+    assert [base64.b64decode(row["value"]).decode() for row in rows] == values
+    assert f"a{other}=SUM(1)" in str(json.loads(rows[0]["headers"]))
 
 
 def test_a_record_is_produced(api, cluster):
