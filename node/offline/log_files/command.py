@@ -87,8 +87,8 @@ def verify(paths: Sequence[str], output: str) -> None:
     The exit status is 1 if a batch is not valid, or if the journal of a stopped node has records that the files lack, as
     after a crash. The last batch may be incomplete if the node runs, or was killed: the node removes it when it starts.
 
-    No CRC covers offsets, so a raised offset of the last batch looks like the work of compaction. It counts as not valid only
-    in a log with other damage and no other jump. `quorumlog doctor` knows whether a log was compacted.
+    No CRC covers offsets. So the last batch counts as not valid if it alone jumps over offsets, although compaction can do
+    that, too. `quorumlog doctor` knows whether a log was compacted.
     """
     results = []
     incomplete = find_incomplete(paths)
@@ -123,14 +123,13 @@ def _read(path: str, files: ReadOnlyFiles) -> Iterator[tuple[Segment, LocatedBat
 
 
 def _read_doubting_last_offset(path: str, files: ReadOnlyFiles) -> Iterator[tuple[Segment, LocatedBatch | DamagedBatch]]:
-    """Yield what `_read` does, but take the last batch of a damaged log as damaged if it alone jumps over offsets.
+    """Yield what `_read` does, but take the last batch as damaged if it alone jumps over offsets.
 
-    Any other batch has a successor that exposes a corrupt offset. A log without damage is trusted to have been compacted.
+    Any other batch has a successor that exposes a corrupt offset.
     """
     held: tuple[Segment, LocatedBatch | DamagedBatch] | None = None  # the latest batch, which may be the last one
     expected = None  # the offset at which it should begin; unknown after damage
     jumps = set[tuple[str, int]]()  # file and position of the valid batches that begin later than expected
-    has_damage = False
     for segment, batch in _read(path, files):
         if held is not None:
             yield held
@@ -139,14 +138,13 @@ def _read_doubting_last_offset(path: str, files: ReadOnlyFiles) -> Iterator[tupl
         if batch.position == 0:
             expected = segment.base_offset
         if isinstance(batch, DamagedBatch):
-            has_damage = True
             jumps.discard((segment.path, batch.position))
         elif expected is not None and batch.header.base_offset > expected:
             jumps.add((segment.path, batch.position))
     if held is None:
         return
     segment, last = held
-    if has_damage and isinstance(last, LocatedBatch) and expected is not None and jumps == {(segment.path, last.position)}:
+    if isinstance(last, LocatedBatch) and expected is not None and jumps == {(segment.path, last.position)}:
         next_file = os.path.join(os.path.dirname(segment.path), file_name(last.header.next_offset))
         if not os.path.exists(next_file):  # its name would confirm the offset
             reason = f"the batch there begins at offset {last.header.base_offset}, which is wrong unless the log was compacted"

@@ -73,16 +73,14 @@ def test_verify_names_the_file_position_and_offset_of_damage(directory: Path) ->
         ((0, 1, 2, 3, 4), True, "offsets 0 to 4: 1 place is not valid"),
         ((0, 1, 2, 3, 4100), True, "offsets 0 to 3: 2 places are not valid"),
         ((0, 1, 2, 50, 4100), True, "offsets 0 to 4100: 1 place is not valid"),
-        ((0, 1, 2, 3, 4100), False, "offsets 0 to 4100: valid (4"),
+        ((0, 1, 2, 3, 4100), False, "offsets 0 to 3: 1 place is not valid"),
+        ((0, 1, 2, 50, 4100), False, "offsets 0 to 4100: valid (4"),
     ],
 )
-def test_verify_doubts_a_lone_jump_at_the_end_of_a_damaged_log(
+def test_verify_doubts_a_lone_jump_at_the_end_of_a_log(
     tmp_path: Path, offsets: tuple[int, ...], is_corrupt: bool, summary: str
 ) -> None:
-    """`log verify` reports a single offset jump at the end of a log only if the log has other damage.
-
-    No CRC covers an offset, and compaction leaves such jumps in healthy logs.
-    """
+    """No CRC covers an offset. A log with several jumps is taken as compacted."""
     batch = batch_of([b"value"])
     data = bytearray(b"".join(offset.to_bytes(8, "big") + batch[8:] for offset in offsets))
     if is_corrupt:
@@ -90,7 +88,7 @@ def test_verify_doubts_a_lone_jump_at_the_end_of_a_damaged_log(
     (tmp_path / f"{0:020}.log").write_bytes(data)
     result = run("verify", tmp_path)
     assert summary in result.output
-    assert result.exit_code == int(is_corrupt)
+    assert result.exit_code == int("not valid" in summary)
 
 
 def test_verify_finds_a_missing_segment(directory: Path) -> None:
