@@ -13,15 +13,20 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from quorumlog.admin.client import Admin
-from quorumlog.admin.configs import Resource
+from quorumlog.admin.configs import Resource, values_of
 from quorumlog.admin.errors import AdminError, Unavailable, Unsupported, if_permitted
 from quorumlog.admin.metadata import leaders_in, read_metadata
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.reports import COMPACTIONS
+from quorumlog.wire.reports import COMPACTIONS, PURGE_SETTINGS
 
 CACHE_S = 5.0  # with transactions, each batch has holes
 
 log = logging.getLogger(__name__)
+
+
+def purge_settings(admin: Admin, topic: str) -> dict[str, str]:
+    """Request the settings that `tombstone_retention_ms` needs. quorumlog shows them to each reader. Raises AdminError."""
+    return values_of(admin.configs.describe(Resource.topic(topic), PURGE_SETTINGS))
 
 
 def tombstone_retention_ms(settings: Mapping[str, str]) -> int | None:
@@ -101,7 +106,7 @@ class PurgeInspector:
         if not holes:
             return None
         if self._settings(partition.topic) is None and partition.topic not in self._warned:
-            # A stop would hit each consumer of transactions, whose holes look the same.
+            # That is Apache Kafka or 0.6. A stop would hit each consumer of transactions, whose holes look the same.
             self._warned.add(partition.topic)
             log.warning(
                 "%s has no record at offset %d, as after a transaction or a compaction. If the topic is compacted, grant "
@@ -138,7 +143,7 @@ class PurgeInspector:
         raise Unavailable(f"{partition} is moving to another node")
 
     def _settings(self, topic: str) -> Mapping[str, str] | None:
-        return self._cached(("settings", topic), lambda: if_permitted(lambda: self._admin.configs.of_topic(topic)))
+        return self._cached(("settings", topic), lambda: if_permitted(lambda: purge_settings(self._admin, topic)))
 
     def _compactions(self, topic: str, node: int | None) -> list[dict[str, int]] | None:
         """Request a node's report about the compaction of a topic. Apache Kafka has none."""

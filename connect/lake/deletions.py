@@ -18,7 +18,7 @@ from quorumlog.admin import Admin
 from quorumlog.admin.errors import AdminError, if_permitted
 from quorumlog.admin.records.gapless import TopicReading, stable_spans
 from quorumlog.admin.records.positions import Span
-from quorumlog.admin.records.tombstones import may_be_purged, tombstone_retention_ms
+from quorumlog.admin.records.tombstones import may_be_purged, purge_settings, tombstone_retention_ms
 from quorumlog.admin.wording import counted
 from quorumlog.connect.stopping import Stop
 
@@ -58,7 +58,7 @@ class DeletionWatch:
     def remember_settings(self, topic: str) -> None:
         """Note how long tombstones stay now, because the setting may be raised after they are gone."""
         with suppress(AdminError):  # `on_read` reports it, if the settings turn out to matter
-            self._on_settings(self._admin.configs.of_topic(topic))
+            self._on_settings(purge_settings(self._admin, topic))
 
     def on_read(self, state: SinkCheckpoint, ends: TopicEnds) -> None:
         """Advance `checked`, or ask for a comparison, if `state` has reached the goal. Raises AdminError."""
@@ -66,7 +66,7 @@ class DeletionWatch:
         if is_behind or not self._may_read_settings:
             return
         if state.empty_offsets != self.checked.empty_offsets and not self.is_comparison_due:
-            settings = if_permitted(lambda: self._admin.configs.of_topic(state.topic))
+            settings = if_permitted(lambda: purge_settings(self._admin, state.topic))
             if settings is None:
                 self._may_read_settings = False
                 self._notify(f"{state.topic}: if the topic is compacted, grant DESCRIBE_CONFIGS, or the sink can miss deletions")

@@ -16,8 +16,10 @@ from quorumlog.metadata.configs.topic import describe_topic_config
 from quorumlog.metadata.topics import check_name
 from quorumlog.security.client import Client
 from quorumlog.wire import requests, responses
+from quorumlog.wire.acls import Operation
 from quorumlog.wire.codes import ApiKey
 from quorumlog.wire.errors import ClusterError, ErrorCode
+from quorumlog.wire.reports import COMPACTIONS, PURGE_SETTINGS
 
 from ..kafka.api import Api, Call
 from ..kafka.permissions import DESCRIBE_CONFIGS, OF_DESCRIBED_CONFIGS, RequiredPermission
@@ -129,10 +131,19 @@ def _entry(call: Call[requests.DescribeConfigs], entry: ConfigDescription) -> re
     }
 
 
+def _operation_of_readers(resource: requests.DescribeConfigsResource) -> Operation | None:
+    """Return READ if the request asks only what each reader of the topic must know about compaction."""
+    names = resource.configuration_keys
+    is_for_readers = resource.resource_type == TOPIC and names and set(names) <= {*PURGE_SETTINGS, COMPACTIONS.name}
+    return Operation.READ if is_for_readers else None
+
+
 API = Api(
     key=ApiKey.DESCRIBE_CONFIGS,
     versions=range(1, 5),
     handle=handle_describe_configs,
-    permissions=(RequiredPermission(DESCRIBE_CONFIGS, OF_DESCRIBED_CONFIGS, "resources.resource_name"),),
+    permissions=(
+        RequiredPermission(DESCRIBE_CONFIGS, OF_DESCRIBED_CONFIGS, "resources.resource_name", or_for_item=_operation_of_readers),
+    ),
     parts=parts("resources", "results"),
 )

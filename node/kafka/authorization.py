@@ -110,6 +110,9 @@ def _refused(permission: RequiredPermission, services: Basics, client: Client, m
         return None
     if permission.or_for_cluster is not None and authorizer.allows(client, permission.or_for_cluster, ResourceType.CLUSTER):
         return None
+    alternative = permission.or_for_item(item) if permission.or_for_item else None
+    if alternative is not None and authorizer.allows(client, alternative, resource_type, name):
+        return None
     authorizer.on_denied(client, permission.operation, resource_type, name)
     if (
         permission.reports_missing

@@ -5,9 +5,10 @@ the handler sees only the others (`authorization.py`). Where the result of one i
 lists what the client did not name, the handler checks the permission itself: `by_handler`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Any
 
 from quorumlog.wire.acls import Operation, ResourceType
 from quorumlog.wire.values import Value
@@ -37,6 +38,7 @@ class RequiredPermission:
     path: str = ""  # such as `topics.name`
     versions: range = ALL_VERSIONS
     or_for_cluster: Operation | None = None  # a permission for the cluster that is enough, too
+    or_for_item: Callable[[Any], Operation | None] | None = None  # returns another operation that is enough for an item
     hides_ids: bool = False  # the handler checks topic ids: one that the client may not describe is refused like an unknown one
     reports_missing: bool = False  # a refused client that may describe a topic learns if it does not exist
     by_handler: bool = False

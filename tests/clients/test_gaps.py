@@ -7,6 +7,7 @@ import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -14,7 +15,8 @@ from click.testing import CliRunner
 from sqlalchemy import Column, Integer, MetaData, Table, create_engine, insert
 from sqlalchemy.ext.asyncio import create_async_engine
 
-from quorumlog.admin import Admin, TopicPartition
+from quorumlog.admin import Admin, AdminError, TopicPartition
+from quorumlog.admin.acls import Operation
 from quorumlog.admin.configs import Resource
 from quorumlog.admin.records import tombstones
 from quorumlog.admin.records.positions import ENDLESS, Span
@@ -29,11 +31,15 @@ from quorumlog.clients.projections import Projection, ProjectionError, View, Vie
 from quorumlog.clients.retries import worker
 from quorumlog.clients.retries.names import retry_topic
 from quorumlog.testing import Cluster
+from quorumlog.wire.reports import PURGE_SETTINGS
+from tests.admin.secured_cluster import ALICE, RULE, secured
 from tests.mirror.operating import run
 from tests.support.losing import producer_of, send, transact
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
+__all__ = ["secured"]
+
 COMPACTED = {"cleanup.policy": "compact"}
 DAY_S = 86_400
 
@@ -378,6 +384,20 @@ def test_the_clock_decides_on_a_cluster_without_the_report(cluster, monkeypatch)
         monkeypatch.setattr(admin.configs, "state", lambda *_, **__: None)
         inspector = tombstones.PurgeInspector(admin)
         assert inspector.suspect(partition, holes, harmless_to=inspector.harmless_to(partition)) == range(5, 7)
+
+
+def test_the_permission_to_read_is_enough_to_notice_a_purge(secured):
+    secured.root.topics.create("read-only", partitions=1, configs=COMPACTED)
+    secured.root.topics.create("described", partitions=1, configs=COMPACTED)
+    reading = replace(RULE, resource_name="read-only", operation=Operation.READ)
+    secured.root.acls.create([reading, replace(RULE, resource_name="described")])
+    with secured.admin("SASL_SSL", ALICE | {"sasl.mechanism": "SCRAM-SHA-512"}) as alice:
+        assert tombstones.purge_settings(alice, "read-only")["cleanup.policy"] == "compact"
+        assert alice.configs.state(Resource.topic("read-only"), "quorumlog.compaction.state")[0]["purged_to"] == 0
+        for topic, names in (("read-only", None), ("read-only", ["cleanup.policy", "segment.ms"]), ("described", PURGE_SETTINGS)):
+            with pytest.raises(AdminError) as refused:
+                alice.configs.describe(Resource.topic(topic), names)
+            assert refused.value.is_not_permitted
 
 
 def test_a_reader_that_may_not_see_the_settings_is_warned_at_the_first_hole(cluster, monkeypatch, caplog):
