@@ -102,14 +102,17 @@ class GateStep(bootsteps.StartStopStep):  # type: ignore[misc]  # Celery is unty
         return self._gate.advance()
 
     def _check_locks(self, consumer: Consumer) -> None:
-        """Raise the connection's failure, but only when no task is in transit, because Celery would discard that task."""
-        in_transit = self._gate.in_transit()
+        """Raise the connection's failure, but only when no task is in transit, because Celery would discard that task.
+
+        A task that is being confirmed counts too: a worker that is stopped while it reconnects would not wait for it.
+        """
+        cancels_tasks = consumer.app.conf.worker_cancel_long_running_tasks_on_connection_loss
+        in_transit = self._gate.in_transit() if cancels_tasks else self._gate.unbegun()
         self._overdue.intersection_update(in_transit)
         if self._failure is None:
             if not self._gate.is_open or self._overdue:  # a closed gate means that the worker is stopping
                 return
             # Otherwise a running task outlasts an outage, because its lock does.
-            cancels_tasks = consumer.app.conf.worker_cancel_long_running_tasks_on_connection_loss
             self._failure = consumer.connection.transport.failure(OUTAGE_MAX_S if cancels_tasks else inf)
             if self._failure is None:
                 return

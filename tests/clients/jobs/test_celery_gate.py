@@ -186,3 +186,13 @@ def test_a_cold_shutdown_ends_that_wait_and_names_the_task(worker, monkeypatch, 
         worker.consumer.loop()
     worker.step.shutdown(worker.consumer)
     assert f"[{request.id}] may be lost" in caplog.text
+
+
+def test_a_reconnection_waits_for_a_task_that_is_being_claimed(worker):
+    worker.consumer.app.conf.worker_cancel_long_running_tasks_on_connection_loss = False
+    claims = MagicMock()
+    claims.win.side_effect = lambda _locked, stopped: not stopped.wait(60)
+    worker.receive(is_confirmed=False, claims=claims)
+    worker.lose_lock_for_a_tick()
+    worker.step.shutdown(worker.consumer)
+    assert worker.passed == []
