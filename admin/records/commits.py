@@ -4,11 +4,10 @@ librdkafka commits by the name of a topic, also when it closes. It would give th
 and the group would skip the first records of that one.
 """
 
-import contextlib
 import time
 from dataclasses import replace
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaError, KafkaException
 
 from quorumlog.admin.errors import AdminError
 from quorumlog.admin.settings.servers import Servers
@@ -54,10 +53,11 @@ class CheckedCommits:
             self._commit_if_same(consumer, waits=True)
 
     def commit_last(self, consumer: Consumer) -> None:
-        """Commit when the member has finished. Raises AdminError if its topics may be other ones now."""
+        """Commit when the member has finished. Raises AdminError if that fails, or its topics may be other ones now."""
         if self._topics:
             self._watch.check(self._topics, timeout_s=CHECK_S)
-            _commit(consumer, waits=True)
+            if error := _commit(consumer, waits=True):
+                raise AdminError(f"the offsets are not committed, so the group gets its last records again: {error.str()}")
 
     def _commit_if_same(self, consumer: Consumer, *, waits: bool) -> bool:
         """Commit the stored offsets, and return True, unless one of their topics may be another one now."""
@@ -69,9 +69,11 @@ class CheckedCommits:
         return True
 
 
-def _commit(consumer: Consumer, *, waits: bool) -> None:
-    with contextlib.suppress(KafkaException):  # nothing is new, or the member has lost its partitions
-        if waits:
-            consumer.commit(asynchronous=False)
-        else:
-            consumer.commit(asynchronous=True)
+def _commit(consumer: Consumer, *, waits: bool) -> KafkaError | None:
+    """Commit the stored offsets, and return the error, if there is one."""
+    try:
+        committed = consumer.commit(asynchronous=False) if waits else consumer.commit(asynchronous=True)
+        errors = [partition.error for partition in committed or () if partition.error]
+    except KafkaException as failure:
+        errors = [failure.args[0]]
+    return next((error for error in errors if error.code() != KafkaError._NO_OFFSET), None)  # that means: nothing is new

@@ -147,3 +147,9 @@ def test_a_view_has_the_old_state_or_the_new_one(cluster, topic, settings, monke
         monkeypatch.setattr(Reader, "poll", observing_poll)
         wait_until(lambda: states and states[-1] != OLD)
     assert next(state for state in states if state != OLD) == NEW
+
+
+def test_consume_fails_if_its_last_commit_is_refused(cluster, topic):
+    cluster.fail("OffsetCommit", "INVALID_COMMIT_OFFSET_SIZE", times=1)
+    ended = consume(cluster, topic, "--group", "refused", "--until-end")
+    assert ended.exit_code == 1 and "are not committed" in f"{ended.stderr}{ended.exception}"
