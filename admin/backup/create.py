@@ -62,7 +62,7 @@ from .settings import read_settings
 from .source import checked_source, id_of, implied_source
 from .subscriptions import read_subscriptions, with_hidden_urls
 from .tenants import read_tenants
-from .waiting import delete_waiting, save_waiting
+from .waiting import delete_waiting, save_waiting, stored_generations
 
 __all__ = ["Creation"]
 
@@ -331,6 +331,7 @@ class Creation:
     def _save_waiting(self, cut: Cut) -> dict[str, Ambiguous]:
         """Store the delayed records that wait at the cut. Return the topics for which that needs another cut, with the reason."""
         self._waiting_counts = {}
+        delete_waiting(self._catalogue, self._history.next_number)  # those of an interrupted run, or of an earlier cut
         unsaved = {}
         for name, work in list(self._works.items()):
             with self._reporting(name):
@@ -469,12 +470,13 @@ class Creation:
 
     def _expire(self, oldest_ms: int) -> None:
         """Delete the generations, delayed records and earlier copies that no restore to `oldest_ms` or a later time needs."""
-        stored = self._history.waiting_in(self._history.outdated(oldest_ms))
         self._history.expire(oldest_ms)
         oldest = self._history.index.entries[0].number
         oldest_states = self._history.load(oldest).topics
-        for generation, name in sorted(stored - self._history.waiting_in([oldest])):
-            delete_waiting(self._catalogue, generation, name)
+        for generation in sorted(stored_generations(self._catalogue)):
+            if generation < oldest:
+                needed = [name for name, state in oldest_states.items() if state.waiting_in == generation]
+                delete_waiting(self._catalogue, generation, needed)
         for name, work in self._works.items():
             if any(partition.earlier for partition in work.topic.partitions.values()):
                 generations.expire(work.topic, min(oldest_ms, oldest_states[name].time_ms) if name in oldest_states else 0)

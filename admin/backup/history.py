@@ -6,8 +6,6 @@ DIRECTORY/generations/000001.json   offsets, rules and settings, and where each 
 A generation counts when the list names it. `backup.json` and `settings.json` then get the same state, for versions up to 0.4.
 """
 
-from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from uuid import UUID
@@ -133,27 +131,11 @@ class History:
         self.index.finished_ms = [self._catalogue.load().finished_ms, backup.finished_ms]
         self._save()
 
-    def waiting_in(self, numbers: Iterable[int]) -> set[tuple[int, str]]:
-        """Return the stored delayed records that these generations need: each time a generation and a topic.
-
-        A damaged generation needs none.
-        """
-        stored = set[tuple[int, str]]()
-        for number in numbers:
-            with suppress(DamagedFile):
-                stored |= {(state.waiting_in, name) for name, state in self.load(number).topics.items() if state.waiting_in}
-        return stored
-
-    def outdated(self, oldest_ms: int) -> list[int]:
-        """Return the numbers of the generations that a complete one had replaced by `oldest_ms`."""
+    def expire(self, oldest_ms: int) -> None:
+        """Delete the generations that a complete one had replaced by `oldest_ms`."""
         entries = self.index.entries
         first = max((index for index, entry in enumerate(entries) if entry.is_complete and entry.time_ms <= oldest_ms), default=0)
-        return [entry.number for entry in entries[:first]]
-
-    def expire(self, oldest_ms: int) -> None:
-        """Delete the generations that are `outdated`."""
-        entries = self.index.entries
-        del entries[: len(self.outdated(oldest_ms))]
+        del entries[:first]
         self._save()
         for name in self._file_names():
             number = name.removesuffix(".json")

@@ -26,6 +26,7 @@ from quorumlog.metadata.features.state_kind import CopyMethod
 from quorumlog.metadata.growth import GROWTH
 from quorumlog.registry.records import Record
 from quorumlog.registry.state import RegistryState
+from quorumlog.wire.delays import DELAYED_UNTIL
 
 from . import deletions, files, generations, retention
 from .blocks import DamagedFile
@@ -424,8 +425,8 @@ class Restoration:
         target = Target(source, topic, counts, until_ms, begun, exists=new in self._cluster.topics)
         if begun is not None:
             _check_continues(target, begun)
-        if waiting is not None:
-            omissions += self._plan_waiting(target, waiting)
+        if state is not None and waiting is not None:
+            omissions += self._plan_waiting(target, waiting, state)
         self.left_out[old] = list(dict.fromkeys([*omissions, *self._lacking_records(target), *self._lacking_values(target)]))
         if begun is None or begun["stage"] == COPYING:
             target.topic = self._as_it_exists(target) if target.exists else self._with_inherited(target)
@@ -434,7 +435,7 @@ class Restoration:
             self._plan_growth(target)
         return target
 
-    def _plan_waiting(self, target: Target, waiting: Waiting) -> list[Omission]:
+    def _plan_waiting(self, target: Target, waiting: Waiting, state: TopicState) -> list[Omission]:
         """Plan to send the delayed records of the generation again, and return the losses if they do not fit the restore."""
         records = f"{target.source.name}: {counted(waiting.topic.records, 'delayed record')} that waited in the last run"
         if not if_offered(self._admin.features.is_quorumlog):
@@ -443,8 +444,8 @@ class Restoration:
             message = f"{records} cannot be restored with --until; --generation has those of its time"
             return [Omission(WAITING_RECORDS.name, message, is_loss=True)]
         target.waiting = waiting
-        if self._with_later_records:
-            message = f"{records} may be delivered twice, because an interrupted run has copied later records"
+        if any(copy.next > state.ends.get(number, 0) for number, copy in target.source.partitions.items()):
+            message = f"{records} may be delivered twice, because an unfinished run has copied later records"
             return [Omission(WAITING_RECORDS.name, f"{message}; --generation {self._number} avoids that", is_loss=True)]
         return []
 
@@ -456,8 +457,20 @@ class Restoration:
         name = target.source.name
         stored = self._settings.left_out.get(target.source.name)
         if not stored and target.source.settings.get(DELAY_ENABLE) == "true" and (stored is None or target.until_ms is not None):
-            return [Omission(WAITING_RECORDS.name, f"{name}: if delayed records waited at that time, they are not restored")]
+            message = f"{name}: if delayed records waited at that time, they are not restored"
+            return [Omission(WAITING_RECORDS.name, message, is_loss=self._has_later_deliveries(target))]
         return stored or []
+
+    def _has_later_deliveries(self, target: Target) -> bool:
+        """Return whether a delayed record was delivered after the records that are restored."""
+        folder = self._catalogue.folder(target.source.name)
+        return any(
+            name == DELAYED_UNTIL
+            for number, copy in target.source.partitions.items()
+            for block in files.records(folder, number, copy, target.counts[number], copy.records)
+            for headers in block.headers
+            for name, _ in headers or ()
+        )
 
     def _lacking_values(self, target: Target) -> list[Omission]:
         """Return a warning if a compacted topic is restored to an earlier time whose values compaction may have removed."""
@@ -571,7 +584,10 @@ class Restoration:
         forgotten = 0
         for number, count in target.counts.items():
             blocks = files.records(self._catalogue.folder(source.name), number, source.partitions[number], 0, count)
-            target.heads[number], forgotten_in_partition = unique_end(blocks, since_ms=source.read_ms - window_ms)
+            waiting = target.waiting.blocks(number, 0) if target.waiting else ()
+            target.heads[number], forgotten_in_partition = unique_end(
+                blocks, since_ms=source.read_ms - window_ms, waiting=waiting, window_ms=window_ms
+            )
             forgotten += forgotten_in_partition
         if forgotten:
             target.topic.notes.append(

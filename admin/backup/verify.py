@@ -72,7 +72,8 @@ def check(catalogue: Catalogue, observer: Observer = SILENT) -> Findings:
 def _problems_of_waiting(catalogue: Catalogue) -> Iterator[str]:
     """Read the delayed records of all generations, and yield a message for each missing or damaged file."""
     history = History(catalogue)
-    for generation, name in sorted(history.waiting_in(entry.number for entry in history.index.entries)):
+    states = (item for entry in history.index.entries for item in history.load(entry.number).topics.items())
+    for generation, name in sorted({(state.waiting_in, name) for name, state in states if state.waiting_in}):
         try:
             waiting = Waiting.load(catalogue, generation, name)
         except DamagedFile as error:

@@ -1,13 +1,17 @@
 """Saves the delayed records that wait at the cut of a backup, and sends them again in a restore.
 
-Each generation has its own, in the format of a topic's records. They have the header `deliver-at`, and the offsets that their
-producers were given:
+Each generation has its own, in the format of a topic's records. They have the header `deliver-at`, and are numbered in the order
+of their delivery, because a restore delivers the overdue ones in the order in which it sends them:
 
 DIRECTORY/waiting/000007/topics/TOPIC/
 """
 
-from collections.abc import Iterator, Mapping
+import shutil
+from collections.abc import Container, Iterator, Mapping
 from functools import partial
+from itertools import islice
+from operator import attrgetter
+from pathlib import Path
 from tempfile import SpooledTemporaryFile
 from typing import IO, NamedTuple
 
@@ -27,7 +31,7 @@ from quorumlog.wire.records.delay_entries import Item, as_sent
 from quorumlog.wire.reports import EntryRange
 
 from . import files
-from .catalogue import TOPIC, Catalogue, PartitionCopy, TopicCopy, writing
+from .catalogue import TOPICS, Catalogue, PartitionCopy, TopicCopy, writing
 from .cut import Ambiguous
 from .cutting import Cut
 from .waiting_replay import WaitingReplay
@@ -51,14 +55,13 @@ class Waiting(NamedTuple):
 
     def blocks(self, number: int, start: int) -> Iterator[Block]:
         """Yield the records of a partition from the index `start` on. Raises DamagedFile."""
-        partition = self.topic.partitions[number]
+        partition = self.topic.partitions.get(number, PartitionCopy())
         return files.records(self.catalogue.folder(self.topic.name), number, partition, start, partition.records)
 
 
 class _Spooled(NamedTuple):
     """A waiting record whose body is in a temporary file."""
 
-    origin: int
     due_ms: int
     time_ms: int
     position: int
@@ -70,7 +73,7 @@ def _catalogue(backup: Catalogue, generation: int) -> Catalogue:
 
 
 def save_waiting(admin: Admin, backup: Catalogue, generation: int, topic: TopicCopy, cut: Cut) -> int:
-    """Store the delayed records of a topic that wait at the cut, in place of those of an earlier attempt. Return their number.
+    """Store the delayed records of a topic that wait at the cut, and return their number.
 
     Raises Ambiguous if they cannot be determined for this cut, and AdminError.
     """
@@ -81,17 +84,17 @@ def save_waiting(admin: Admin, backup: Catalogue, generation: int, topic: TopicC
     wanted = {number: range(ranges[number].start, end) for number, end in ends.items() if ranges[number].start < end}
     if not wanted:
         return 0
-    delete_waiting(backup, generation, topic.name)
     copy = TopicCopy(topic.name, topic.id, partitions={number: PartitionCopy() for number in wanted})
-    writer = files.TopicWriter(_catalogue(backup, generation), copy)
+    writer = None
     with Admin(admin.servers, client_id=CLIENT_ID) as reader:
         for number, offsets in wanted.items():
             for block in _waiting_blocks(reader, TopicPartition(topic.name, number), offsets, cut):
+                writer = writer or files.TopicWriter(_catalogue(backup, generation), copy)
                 writer.append(block)
     ranges = _entry_ranges(admin, topic.name)
     if any(ranges[number].removed_to > offsets.start for number, offsets in wanted.items()):
         raise Ambiguous(FREED)
-    if copy.records:
+    if writer is not None:
         writer.save()
     return copy.records
 
@@ -121,9 +124,9 @@ def _waiting_blocks(reader: Admin, partition: TopicPartition, offsets: range, cu
             raise Ambiguous(FREED) from error
         records = []
         size = 0
-        for spooled in replay.waiting():
+        for index, spooled in enumerate(sorted(replay.waiting(), key=attrgetter("due_ms"))):
             bodies.seek(spooled.position)
-            records.append(as_sent(Item(spooled.origin, spooled.due_ms, b"", bodies.read(spooled.size)), spooled.time_ms))
+            records.append(as_sent(Item(index, spooled.due_ms, b"", bodies.read(spooled.size)), spooled.time_ms))
             size += spooled.size
             if len(records) == BLOCK_RECORDS or size >= BLOCK_BYTES:
                 yield Block.of(partition.partition, records)
@@ -134,36 +137,62 @@ def _waiting_blocks(reader: Admin, partition: TopicPartition, offsets: range, cu
 
 
 def _spool(bodies: IO[bytes], item: Item, time_ms: int) -> _Spooled:
-    return _Spooled(item.origin, item.due_ms, time_ms, bodies.tell(), bodies.write(item.body))
+    return _Spooled(item.due_ms, time_ms, bodies.tell(), bodies.write(item.body))
 
 
-def delete_waiting(backup: Catalogue, generation: int, name: str) -> None:
-    """Delete the delayed records of a topic that were stored for a generation, if there are any."""
-    catalogue = _catalogue(backup, generation)
-    document = catalogue.folder(name) / TOPIC
-    with writing(document):
-        if document.exists():
-            document.unlink()
-        catalogue.remove_leftovers(TopicCopy(name, ""))
+def stored_generations(backup: Catalogue) -> set[int]:
+    """Return the generations for which delayed records are stored."""
+    folder = backup.root / FOLDER
+    names = [path.name for path in folder.glob("*")] if isinstance(folder, Path) else folder.names()
+    return {int(number) for name in names if (number := name.partition("/")[0]).isdecimal()}
+
+
+def delete_waiting(backup: Catalogue, generation: int, kept: Container[str] = ()) -> None:
+    """Delete the delayed records that are stored for a generation, except those of the topics in `kept`."""
+    topics = _catalogue(backup, generation).root / TOPICS
+    if not isinstance(topics, Path):
+        for name in topics.names():
+            if name.partition("/")[0] not in kept:
+                (topics / name).unlink()
+        return
+    with writing(topics):
+        for folder in list(topics.glob("*")):
+            if folder.name not in kept:
+                shutil.rmtree(folder)
+        if topics.is_dir() and not any(topics.iterdir()):
+            shutil.rmtree(topics.parent)
 
 
 def send_waiting(admin: Admin, waiting: Waiting, name: str, counts: Mapping[int, int]) -> None:
     """Delay the records again in the restored topic `name`, except those that an interrupted run has sent. Raises AdminError.
 
-    `counts` has the number of ordinary records in each partition. All later offsets are from this function.
+    `counts` has the number of ordinary records in each partition.
     """
     targets.set_everywhere(admin, name, DELAY_ENABLE, "true")
     ends = targets.ends(admin, name, len(counts))
     with Admin(admin.servers, client_id=CLIENT_ID) as reader, targets.writing(admin, name) as writer:
         for number in waiting.topic.partitions:
-            sent = _count_parked(reader, TopicPartition(name, number), range(counts[number], ends[number]))
-            for block in waiting.blocks(number, sent):
+            partition = TopicPartition(name, number)
+            sent = _parked_hashes(reader, partition, range(counts[number], ends[number]))
+            saved = (hash(pair) for block in waiting.blocks(number, 0) for pair in zip(block.keys, block.values, strict=True))
+            if sent != list(islice(saved, len(sent))):
+                raise AdminError(
+                    f"{partition} has other delayed records than the backup: another client writes to it. "
+                    "Stop that client, delete the topic, and restore it again"
+                )
+            for block in waiting.blocks(number, len(sent)):
                 writer.write(block)
 
 
-def _count_parked(reader: Admin, partition: TopicPartition, offsets: range) -> int:
-    """Return how many delayed records were produced at these offsets, whether they still wait or not."""
-    replay = WaitingReplay((), lambda item, _time_ms: None)
+def _parked_hashes(reader: Admin, partition: TopicPartition, offsets: range) -> list[int]:
+    """Hash the key and the value of each delayed record that was produced at these offsets, also of delivered ones."""
+    hashes = []
+
+    def add(item: Item, time_ms: int) -> None:
+        record = as_sent(item, time_ms)
+        hashes.append(hash((record.key, record.value)))
+
+    replay = WaitingReplay((), add)
     for header, batch, is_aborted in committed_batches(reader, partition, offsets):
         replay.apply(header, batch, is_aborted=is_aborted)
-    return replay.parked_count
+    return hashes

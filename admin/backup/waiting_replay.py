@@ -14,6 +14,7 @@ from quorumlog.wire.delays import OFFSET_ID
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.delay_entries import (
     CANCELLATION,
+    NO_TRANSACTION,
     PAIRED,
     DelayEntry,
     EntryType,
@@ -41,8 +42,8 @@ class WaitingReplay[Kept]:
         self._unpaired: tuple[BatchHeader, DelayEntry] | None = None  # the previous batch, if it was PARKED or DELIVERED
         self._late_origins: set[Offset] = set()
         self._has_late_cancellation = False
-        self._with_targets: set[Offset] = set()  # unsettled entries that cancel records in other partitions
-        self.parked_count = 0  # of all records that have ever waited
+        self._cancelling: set[Offset] = set()  # the unsettled entries of transactions that have cancellations
+        self._unfinished: set[Offset] = set()  # those of them whose effect only the leaders' CANCELLED entries show
 
     def apply(self, header: BatchHeader, batch: Buffer, *, is_aborted: bool) -> None:
         """Apply the next batch of the log."""
@@ -58,8 +59,8 @@ class WaitingReplay[Kept]:
 
     def waiting(self) -> list[Kept]:
         """Return the records that wait, in the order in which they were produced."""
-        if self._with_targets:
-            raise Ambiguous("a transaction has yet to cancel delayed records in other partitions")
+        if self._unfinished:
+            raise Ambiguous("a transaction has yet to cancel delayed records")
         return [self._records[origin] for origin in sorted(self._records)]
 
     def _apply_entry(self, header: BatchHeader, entry: DelayEntry) -> None:
@@ -70,6 +71,7 @@ class WaitingReplay[Kept]:
             case EntryType.PARKED:
                 self._park(header, entry)
             case EntryType.MOVED:
+                self._unfinished |= self._cancelling
                 for item in entry.items:
                     if item.origin not in self._late_origins and item.origin not in self._records:
                         self._add(item, header)
@@ -82,7 +84,9 @@ class WaitingReplay[Kept]:
                     raise Ambiguous("a later transaction has cancelled delayed records")
                 self._remove(entry.offsets)
             case EntryType.SETTLED:
-                self._with_targets.difference_update(location for location, _ in entry.outcomes)
+                settled = {location for location, _ in entry.outcomes}
+                self._cancelling -= settled
+                self._unfinished -= settled
             case EntryType.FLOOR:
                 pass
             case _:
@@ -97,12 +101,13 @@ class WaitingReplay[Kept]:
         for item in entry.items:
             if item.due_ms != CANCELLATION:
                 self._add(item, header)
-                self.parked_count += 1
                 continue
             name = item.id.removeprefix(OFFSET_ID.encode())
             self._remove([int(name)] if name != item.id and name.isdigit() else self._origins.pop(item.id, ()))
-            if item.body:
-                self._with_targets.add(header.base_offset)
+            if entry.producer_id != NO_TRANSACTION:
+                self._cancelling.add(header.base_offset)
+            if item.body:  # it has targets in other partitions
+                self._unfinished.add(header.base_offset)
 
     def _add(self, item: Item, header: BatchHeader) -> None:
         self._records[item.origin] = self._keep(item, header.max_timestamp)

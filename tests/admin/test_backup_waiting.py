@@ -86,6 +86,42 @@ def test_each_generation_has_a_record_either_as_delivered_or_as_waiting(cluster,
     wait_until(lambda: values(cluster, "of-1") == "ab" == values(cluster, "of-2"))
 
 
+def test_overdue_records_keep_their_order_and_an_expired_event_id_drops_none(cluster, tmp_path):
+    cluster.create_topic("timers", configs=DELAYS | {"quorumlog.dedup.window.ms": "600000"})
+    send(cluster, "timers", "x", headers={"event-id": "daily"})
+    send(cluster, "timers", "x", headers={"event-id": "daily", "deliver-after-ms": str(2 * HOUR_MS)})
+    delay(cluster, "timers", "a")
+    ask(cluster, f"backup create {tmp_path}")
+    cluster.advance(7300)
+    ask(cluster, f"backup restore {tmp_path} --prefix new-")
+    wait_until(lambda: values(cluster, "new-timers") == "xax" == values(cluster, "timers"))
+
+
+def test_a_delivery_after_the_generation_or_the_time_is_a_loss(cluster, admin, tmp_path):
+    for name in ("deleted", "kept"):
+        cluster.create_topic(name, configs=DELAYS)
+        delay(cluster, name, "a")
+    ask(cluster, f"backup create {tmp_path}")
+    cluster.advance(3700)
+    wait_until(lambda: values(cluster, "deleted") and values(cluster, "kept"))
+    with mock.patch.object(waiting, "_entry_ranges", side_effect=KeyboardInterrupt):
+        ask(cluster, f"backup create {tmp_path}", status=1)
+    admin.topics.delete("deleted")
+    ask(cluster, f"backup create {tmp_path}")
+    assert "delivered twice" in ask(cluster, f"backup restore {tmp_path} --topic deleted", status=1).stderr
+    assert "waited at that time" in ask(cluster, f"backup restore {tmp_path} --topic kept --prefix a --until 1s", status=1).stderr
+
+
+def test_a_repeated_restore_notices_the_delayed_records_of_another_client(cluster, tmp_path):
+    cluster.create_topic("timers", configs=DELAYS)
+    delay(cluster, "timers", "a")
+    ask(cluster, f"backup create {tmp_path}")
+    with mock.patch.object(waiting, "_parked_hashes", side_effect=KeyboardInterrupt):
+        ask(cluster, f"backup restore {tmp_path} --prefix new-", status=1)
+    delay(cluster, "new-timers", "b")
+    assert "another client" in ask(cluster, f"backup restore {tmp_path} --prefix new-", status=1).stderr
+
+
 def test_an_interrupted_restore_sends_no_record_twice(cluster, admin, tmp_path):
     cluster.create_topic("timers", configs=DELAYS)
     send(cluster, "timers", "a")
@@ -173,11 +209,22 @@ def test_the_records_are_verified_and_deleted_with_their_generation(cluster, tmp
     ask(cluster, f"backup create {tmp_path} --topic timers --keep-earlier 0s")
     stored = sorted(tmp_path.glob("waiting/*/topics/*/*.records"))
     assert [(path.parts[-4], path.parts[-2]) for path in stored] == [("000001", "unread"), ("000002", "timers")]
+    assert not (tmp_path / "waiting/000001/topics/timers").exists()
     assert Catalogue(tmp_path).load().format == 3
     assert CliRunner().invoke(command, ["backup", "verify", str(tmp_path)]).exit_code == 0
     stored[0].write_bytes(stored[0].read_bytes()[:-1] + b"?")
     verified = CliRunner().invoke(command, ["backup", "verify", str(tmp_path)])
     assert verified.exit_code == 1 and stored[0].name in verified.stderr
+
+
+def test_an_object_store_keeps_the_records_of_the_remaining_generations(cluster, admin, tmp_path):
+    cluster.create_topic("timers", configs=DELAYS)
+    delay(cluster, "timers", "a")
+    for _ in range(2):
+        ask(cluster, f"backup create file://{tmp_path}/backup --keep-earlier 0s")
+    assert [path.parts[-4] for path in tmp_path.glob("backup/waiting/*/topics/*/*.records")] == ["000002"]
+    ask(cluster, f"backup restore file://{tmp_path}/backup --prefix new-")
+    assert listed(admin, "new-timers") == listed(admin, "timers")
 
 
 # --- the replay at a cut that is not idle
@@ -219,3 +266,8 @@ def test_a_cancellation_in_other_partitions_must_be_settled():
     with pytest.raises(Ambiguous):
         replayed(PARKED, targeting)
     assert replayed(PARKED, targeting, DelayEntry(EntryType.SETTLED, outcomes=[(2, True)])) == []
+
+
+def test_a_move_does_not_undo_the_cancellation_of_a_transaction():
+    with pytest.raises(Ambiguous):
+        replayed(PARKED, CANCELLING, PARKED._replace(kind=EntryType.MOVED))
