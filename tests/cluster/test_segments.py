@@ -266,8 +266,12 @@ def test_retention_and_delete_records_remove_segments_on_every_replica() -> None
             lambda: all(starts == {0: 3001, 1: 50} for starts in log_starts(cluster, "on-demand")),
             lambda: log_starts(cluster, "on-demand"),
         )
-        for files in all_files(cluster, "on-demand")[::PARTITIONS]:
-            assert 0 < int(files[0].stem) <= 3001 < int(files[1].stem)
+
+        def first_two():
+            return [[int(file.stem) for file in files[:2]] for files in all_files(cluster, "on-demand")[::PARTITIONS]]
+
+        # The files are deleted when the new start is durable.
+        wait_until(lambda: all(0 < first <= 3001 < second for first, second in first_two()), first_two)
         remaining = [one for one in asked if one.offset >= {0: 3001, 1: 50}[one.partition]]
         assert read(cluster, "on-demand") == remaining
         for node in (1, 2, 3):

@@ -80,7 +80,9 @@ def test_quorum_and_disks_name_each_node(api):
 @pytest.mark.extended
 def test_a_drain_does_what_its_preview_says(api):
     drain = {"node": 2, "service": "drained"}
-    assert api.post("node/preview", drain) == {
+    preview = api.post("node/preview", drain)
+    pin = preview.pop("pin")
+    assert preview == {
         "leads": 1,
         "replicas": 3,
         "kept": 0,
@@ -89,7 +91,7 @@ def test_a_drain_does_what_its_preview_says(api):
         "shrinking": [],
     }
     assert api.get("cluster")["nodes"][1]["service"] == "in service"
-    api.send("PUT", "node", drain)
+    api.send("PUT", "node", drain, pin=pin)
     wait_until(lambda: itemgetter("service", "leads")(api.get("cluster")["nodes"][1]) == ("drained", 0), timeout_s=30)
     api.send("PUT", "node", {"node": 2, "service": "in service"})
     wait_until(lambda: api.get("cluster")["nodes"][1]["service"] == "in service", timeout_s=30)
