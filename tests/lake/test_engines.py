@@ -138,7 +138,7 @@ def test_spark_maintains_a_table_beside_two_captures(spark, scene, tmp_path, cat
     url, name, sent, deleted = None, table_name(scene.topic), [], set()
     if catalog == "rest":
         scene.directory, url = tmp_path, spark.serve(tmp_path)
-    options = ["--commit-interval", "1s", "--keep-snapshots", "30", *(["--catalog", url] if url else [])]
+    options = ["--split-columns", "--commit-interval", "1s", "--keep-snapshots", "30", *(["--catalog", url] if url else [])]
     scene.capture(*options)
     spark.use(scene.directory, url)
     producer, command = scene.producer(**{"enable.idempotence": True}), (*COMMAND, *scene.words("run", *options))
@@ -256,7 +256,7 @@ def test_the_current_state_equals_postgres(spark, scene, tmp_path):
         config.write_text("".join(f"{name} = {json.dumps(value)}\n" for name, value in settings.items()))
         subprocess.run([*cdc, "--until-end"], check=True, timeout=300)
         scene.capture("--split-columns")
-        capture = (*COMMAND, *scene.words("run", "--commit-interval", "500ms"))
+        capture = (*COMMAND, *scene.words("run", "--split-columns", "--commit-interval", "500ms"))
         with repeating(change), running(*cdc) as restart_cdc, running(*capture) as restart_capture:
             for statement in (
                 "TRUNCATE orders",
