@@ -11,12 +11,14 @@ from confluent_kafka import Message
 
 from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError, Unavailable
-from quorumlog.admin.records.block import Block
+from quorumlog.admin.fetching import record_at
+from quorumlog.admin.records.block import Block, Headers
 from quorumlog.admin.topics import LATEST
 from quorumlog.wire.ids import TopicPartition
 
 from .continuity import RecordsDeleted, TopicWatch
-from .headers import headers_of
+from .headers import UnreadableHeaders, headers_of
+from .polling import partition_of
 from .positions import EARLIEST, Goal, Span, spans
 from .reading import GAPLESS, Batching, Reader
 
@@ -99,5 +101,16 @@ class TopicReading:
             [message.timestamp()[1] for message in messages],
             [message.key() for message in messages],
             [message.value() for message in messages],
-            [headers_of(message) for message in messages],
+            [self._headers(message) for message in messages],
         )
+
+    def _headers(self, message: Message) -> Headers | None:
+        """Return the headers of a record. If confluent-kafka cannot decode a name, they are fetched again."""
+        headers: Headers | None
+        try:
+            headers = headers_of(message)
+        except UnreadableHeaders:
+            if (record := record_at(self._admin, partition_of(message), message.offset() or 0)) is None:
+                raise
+            headers = record.headers
+        return headers

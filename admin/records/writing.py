@@ -13,11 +13,16 @@ from typing import Any, Self
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
+from quorumlog.admin.client import Admin
 from quorumlog.admin.errors import AdminError
+from quorumlog.admin.metadata import leader_of
+from quorumlog.admin.producing import produce_batch
 from quorumlog.admin.records.block import Block
 from quorumlog.admin.settings.servers import Servers
 from quorumlog.admin.wording import counted
 from quorumlog.wire.batches import NO_TIMESTAMP
+from quorumlog.wire.ids import TopicPartition
+from quorumlog.wire.records.record import Record, build_batch
 
 from . import clients
 
@@ -89,6 +94,9 @@ class TopicWriting:
                 try:
                     produce(topic, value, key, partition, on_delivery, timestamp=stamp_ms, headers=list(headers or ()))
                     break
+                except UnicodeEncodeError:
+                    self._write_directly(partition, Record(0, time_ms, key, value, tuple(headers)))
+                    break
                 except BufferError:
                     if not len(self._producer):
                         raise AdminError(f"a record of {len(value or b'')} bytes is too large for this command") from None
@@ -98,6 +106,17 @@ class TopicWriting:
                     self._error = self._error or cause
                     self._check()
         self._poll(0)
+
+    def _write_directly(self, number: int, record: Record) -> None:
+        """Store a record after all earlier ones, without confluent-kafka, which cannot send a header name that is not UTF-8.
+
+        The request is not retried, because that could store the record twice.
+        """
+        self._wait(0)
+        partition = TopicPartition(self._topic, number)
+        with Admin(self._servers) as admin:
+            leader = admin.transport.persist(lambda: leader_of(admin.transport, partition))
+            produce_batch(admin.transport, partition, build_batch([record]), leader=leader)
 
     def _wait(self, pending_max: int) -> None:
         """Wait until at most `pending_max` records are unacknowledged. Raises AdminError if none is stored for STALL_S."""

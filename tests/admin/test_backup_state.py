@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from unittest import mock
@@ -10,11 +11,13 @@ import pytest
 from confluent_kafka import Producer
 from hypothesis import given
 from hypothesis import strategies as st
+from kafka import KafkaProducer
 
 from quorumlog.admin import Admin, AdminError, TopicPartition
 from quorumlog.admin.backup.catalogue import Catalogue
 from quorumlog.admin.backup.files import TopicWriter
 from quorumlog.admin.backup.steps import STEPS
+from quorumlog.admin.fetching import record_at
 from quorumlog.admin.growth import begin_growth, finish_growth
 from quorumlog.admin.left_behind import FINDERS
 from quorumlog.admin.records.letters import REPLAYED, read_letters
@@ -25,6 +28,7 @@ from quorumlog.metadata.features.all_state_kinds import state_kinds
 from quorumlog.metadata.features.state_kind import CopyMethod, CopyOutcome
 from quorumlog.testing import Cluster
 from tests.admin.backing_up import ask, send, values
+from tests.admin.latin1 import Latin1
 
 
 @pytest.fixture
@@ -200,3 +204,16 @@ def test_a_backup_says_when_its_advice_applies(cluster: Cluster, tmp_path: Path)
     ask(cluster, "subscriptions create billing --topic orders --url http://127.0.0.1:1/never-pushed")
     done = ask(cluster, f"backup create {tmp_path} --dry-run --output json")
     assert "after a restore" in done.stderr and "after a restore" not in done.stdout
+
+
+def test_a_header_name_that_is_not_utf_8_is_backed_up_and_copied(cluster: Cluster, admin: Admin, tmp_path: Path) -> None:
+    cluster.create_topic("odd")
+    send(cluster, "odd", "a")
+    with closing(KafkaProducer(bootstrap_servers=cluster.bootstrap_servers)) as producer:
+        producer.send("odd", b"b", headers=[(Latin1("für"), b"1")]).get(30)
+    send(cluster, "odd", "c")
+    ask(cluster, f"backup create {tmp_path}")
+    ask(cluster, f"backup restore {tmp_path} --rename odd=restored")
+    ask(cluster, "copy restored copied")
+    assert record_at(admin, TopicPartition("copied", 0), 1).headers == (("f\udcfcr", b"1"),)
+    assert [record_at(admin, TopicPartition("copied", 0), offset).value for offset in range(3)] == [b"a", b"b", b"c"]
