@@ -1,14 +1,14 @@
 # One quorumlog node. Its settings are environment variables, QUORUMLOG_<SETTING>; docker-compose.yml shows a cluster of three.
 # Without variables, it is a node for development with the console: see docs/guides/connect.md.
 # It also takes the place of Kafka's images, with their variables: see docs/features/kafka-image.md.
-# Where no image registry can be reached, BASE_IMAGE may be any Debian 12 image with pip and Python 3.14.
+# Where no image registry can be reached, BASE_IMAGE may be any Debian 12 image with pip, and Python 3.14 and its headers.
 ARG BASE_IMAGE=python:3.14-slim-bookworm
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /src
 RUN python -c "import sys; sys.exit(None if sys.version_info[:2] == (3, 14) else 'BASE_IMAGE needs Python 3.14: ' + sys.version)"
 RUN apt-get update -qq -o Acquire::Languages=none \
-    && apt-get install -qq --no-install-recommends binutils netcat-openbsd && rm -rf /var/lib/apt/lists /var/cache/apt \
+    && apt-get install -qq --no-install-recommends binutils gcc libc6-dev netcat-openbsd && rm -rf /var/lib/apt/lists /var/cache/apt \
     && useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin quorumlog \
     && python -m venv --without-pip /opt/quorumlog
 # The dependencies make a layer of their own: a change of our code does not download them again.
@@ -27,6 +27,7 @@ print(*sum(extras, project['dependencies']), sep='\n')" "image,$EXTRAS" > requir
     && install -d -o quorumlog -m 0700 /image/certs /image/home/quorumlog /image/var/lib/quorumlog
 COPY . .
 RUN pip --python /opt/quorumlog install --no-cache-dir --disable-pip-version-check --no-deps . \
+    && /opt/quorumlog/bin/python -c "import sys, quorumlog.compiled as c; sys.exit(None if c.is_compiled() else 'mypyc has failed')" \
     && cp deploy/container.sh deploy/healthcheck.sh /opt/quorumlog \
     && bash deploy/kafka-paths.sh /kafka-paths
 

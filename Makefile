@@ -1,7 +1,8 @@
-# Every target sets up .venv first when there is none, when it does not work, or when pyproject.toml or constraints.txt changed.
+# Every target sets up .venv first when there is none, when it does not work, or when one of the INPUTS has changed.
 # PYTHON=/path/to/python3.14 chooses the interpreter of a new .venv.
 BIN := .venv/bin
 INSTALLED := .venv/.installed
+INPUTS := pyproject.toml constraints.txt setup.py $(wildcard compiled/*.py)
 INSTALL := PYTHON="$(PYTHON)" tools/install.sh
 # This phony target forces an installation if .venv does not import this checkout, as after a move or a copy.
 REINSTALL := $(shell $(BIN)/python -I -c 'import importlib.util, os, sys; assert sys.version_info >= (3, 14); \
@@ -24,6 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 # What a seed of the simulator does depends on it.
 test test-changed test-rest test-extended test-all coverage: export PYTHONHASHSEED := 0
+coverage: export QUORUMLOG_INTERPRETED := yes
 
 ### Every day
 
@@ -154,7 +156,7 @@ release: $(INSTALLED) ## build the wheel, sdist, SBOM, image, chart and changelo
 	$(BIN)/python -m tools.release "$(VERSION)" $(ARGS)
 
 clean: ## delete .venv, the caches and all build output
-	rm -rf .venv build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .demo .bench .run
+	rm -rf .venv build compiled/build.* dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache .demo .bench .run
 	find . -name __pycache__ -prune -exec rm -rf {} +
 
 help: ## list these targets
@@ -165,12 +167,12 @@ help: ## list these targets
 	@touch $@
 
 # Only what `pip install .` installs, so that the demo starts soon.
-.venv/.product: pyproject.toml constraints.txt $(REINSTALL)
+.venv/.product: $(INPUTS) $(REINSTALL)
 	@$(INSTALL) -c constraints.txt -e .
 	@$(COMPILE)
 	@touch $@
 
-$(INSTALLED): pyproject.toml constraints.txt $(REINSTALL)
+$(INSTALLED): $(INPUTS) $(REINSTALL)
 	@$(INSTALL) -c constraints.txt -e '.[test,dev]'
 	@$(INSTALL) --no-deps --upgrade --target .venv/protoc $(OLDEST_PROTOC)
 	@$(COMPILE)

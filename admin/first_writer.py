@@ -8,9 +8,9 @@ names the winner. The result is the same after any retry, so a lost response lea
 import time
 
 from quorumlog.wire.codes import ErrorCode
+from quorumlog.wire.event_ids import EVENT_ID, EVENT_SCOPE
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.record import Record, build_batch
-from quorumlog.wire.records.walks import EVENT_ID, EVENT_SCOPE
 
 from .client import Admin
 from .errors import Refused

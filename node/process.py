@@ -14,6 +14,7 @@ from collections.abc import Coroutine, Sequence
 from importlib.util import cache_from_source
 from typing import Any
 
+from quorumlog.compiled import is_compiled
 from quorumlog.host.ballast import HAS_BALLAST, Ballast
 from quorumlog.host.clock import SystemClock
 from quorumlog.host.cpu import read_waited_s
@@ -70,8 +71,17 @@ def run_node(config: NodeConfig, warnings: Sequence[str] = ()) -> int:
     for warning in (*warnings, *unusable_values(config), *describe_unknown(os.environ)):
         logger.warning("%s", warning)
     _warn_without_bytecode()
+    _warn_without_build()
     tune_malloc(config.memory_bytes)
     return run_loop(_run(config, started))
+
+
+def _warn_without_build() -> None:
+    if not is_compiled():
+        logger.warning(
+            "each record costs several times the CPU time, because the installation has no compiled modules for this machine. "
+            "Install quorumlog from its source, or build its wheel, on such a machine with a C compiler and Python's headers"
+        )
 
 
 def _warn_without_bytecode() -> None:

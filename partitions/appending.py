@@ -21,6 +21,7 @@ from quorumlog.wire.ids import LeaderEpoch, ProducerEpoch
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.delay_entries import NO_TRANSACTION, DelayEntry, EntryType, Item, build_entry
 from quorumlog.wire.records.markers import Marker, build_marker
+from quorumlog.wire.records.record import payload_of
 from quorumlog.wire.wording import counted
 
 from .checks.admission import (
@@ -113,10 +114,7 @@ class Appender:
         rules = replace(config, max_message_bytes=sys.maxsize) if may_be_large else config
         validate_batch(tp, records, header, rules, by_coordinator=True)
         decompressed_max = self._settings.decompressed_bytes_max
-        batch = prepare_for_topic(
-            tp, InspectedBatch(records, header, rules), decompressed_bytes_max=decompressed_max, inline_bytes_max=decompressed_max
-        )
-        assert batch is not None
+        batch = prepare_for_topic(tp, InspectedBatch(records, header, rules), decompressed_bytes_max=decompressed_max)
         batch.config = config
         return batch
 
@@ -232,7 +230,9 @@ class Appender:
             batch = InspectedBatch(records, read_header(records), config)
             if self._log.derived.dedup is not None:
                 with suppress(BatchError):  # too many headers to search them for an event id
-                    batch.events = events_of(records, batch.header, self._settings.decompressed_bytes_max)
+                    batch.events = events_of(
+                        payload_of(records, batch.header, self._settings.decompressed_bytes_max), batch.header
+                    )
         is_large = sum(len(item.body) for item in entry.items) > config.max_message_bytes // 2
         return self._write_entry(entry, batch, now, wall_ms, is_compressed=is_large)
 

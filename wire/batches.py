@@ -24,6 +24,8 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
+from quorumlog.compiled.errors import BatchError
+
 from .cursor import Buffer as Buffer  # noqa: PLC0414
 from .ids import LeaderEpoch, Offset, ProducerEpoch
 
@@ -46,10 +48,6 @@ CONTROL = 0x20
 DELETE_HORIZON = 0x40
 
 assert HEADER_SIZE == 61
-
-
-class BatchError(ValueError):
-    """Bytes that are not a complete, valid v2 record batch."""
 
 
 class CorruptBatch(BatchError):

@@ -1,5 +1,6 @@
 """The headers by which producers delay and cancel records."""
 
+DELIVER_PREFIX = b"deliver-"  # of the next four
 DELIVER_AT = "deliver-at"
 DELIVER_AFTER = "deliver-after-ms"
 DELIVER_ID = "deliver-id"

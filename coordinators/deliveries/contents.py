@@ -13,7 +13,7 @@ from quorumlog.metadata.configs.share import ShareConfig
 from quorumlog.wire.batches import CRC_START, HEADER_SIZE, BatchError, BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
-from quorumlog.wire.records.record import Record, iterate_records, record_slices
+from quorumlog.wire.records.record import Record, iterate_records, walk_records
 from quorumlog.wire.records.rewriting import excerpt
 
 from .keys import KEY_BYTES_MAX, shortened
@@ -81,7 +81,9 @@ def contents_of(batch: Buffer, header: BatchHeader, config: ShareConfig, decompr
         raise BatchError(f"the batch at offset {base} does not match its CRC")
     payload = memoryview(whole)[HEADER_SIZE:]
     data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-    deltas, keys, _, starts, _ = zip(*record_slices(data, header), strict=True)
+    deltas, keys, starts = zip(
+        *[(record.offset_delta, record.key, record.start) for record in walk_records(data, header)], strict=True
+    )
     starts = (*starts, len(data))
     holes = frozenset[Offset]()
     if deltas != tuple(range(size)):

@@ -70,7 +70,7 @@ class TopicConfig:
     quorumlog_delay_max_ms: int = 366 * 24 * 3600 * 1000
     quorumlog_early_acks_enable: bool = False
     quorumlog_finished_retention_ms: int = -1
-    quorumlog_record_validation: str = "sample"
+    quorumlog_record_validation: str = "all"
     quorumlog_schema_validation: str = "none"
     quorumlog_scrub_request: int = 0
     compression_type: str = "producer"
@@ -246,10 +246,9 @@ TOPIC_SETTINGS = table_of(
         SettingDefinition(
             "quorumlog.record.validation",
             SettingType.STRING,
-            "sample",
-            "How much of a batch the leader checks before it stores it. sample: all records of a small batch, and the "
-            "first records and the last one of a larger batch. uncompressed: the same, but compressed batches are not "
-            "checked. all: every record.",
+            "all",
+            "Which records the leader checks before it stores them. all, and its synonym sample: every record. uncompressed: "
+            "a compressed batch is read only if another setting needs its records.",
             choices=("uncompressed", "sample", "all"),
         ),
         long_setting(

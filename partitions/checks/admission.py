@@ -23,15 +23,15 @@ from quorumlog.wire.batches import (
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import LeaderEpoch, Offset, TopicPartition
 from quorumlog.wire.records.compression import Compression, check_lz4_frame
+from quorumlog.wire.records.record import RECORD_BYTES_MIN
 
+from ..compaction.batch_memory import COMPACTED_RECORD_BYTES
 from ..log.scan import LocatedBatch
 from ..settings import PartitionSettings
 
 APPEND_TIME = "LogAppendTime"
 COMPRESSION_MAX = 4  # zstd
-RECORD_BYTES_MIN = 7  # length, attributes, two deltas, key length, value length, header count: a byte each
 GROWTH_ALLOWED = 4  # a batch may decompress to this many times `max.message.bytes`
-COMPACTED_RECORD_BYTES = 128  # each record of a compacted topic counts as at least so many bytes of `batch_bytes_max`
 COPIED_BYTES_MAX = 4 << 10  # to copy such a batch costs less than to write and send its pieces
 _AFTER_CRC_FIELD = 21
 

@@ -6,13 +6,15 @@
 from collections.abc import Iterator
 from itertools import islice
 
+from quorumlog.compiled.walk import Walk
+from quorumlog.metadata.configs.setting import LONG_MAX
 from quorumlog.metadata.configs.topic import TopicConfig
-from quorumlog.wire.batches import HEADER, HEADER_SIZE, NO_TIMESTAMP, BatchError, BatchHeader, Buffer
+from quorumlog.wire.batches import HEADER, NO_TIMESTAMP, BatchHeader, Buffer
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.produce import RecordError
-from quorumlog.wire.records.compression import Compression, decompress
-from quorumlog.wire.records.record import Record, iterate_records, keys_and_values
+from quorumlog.wire.records.compression import Compression
+from quorumlog.wire.records.record import walk_records
 from quorumlog.wire.records.rewriting import rebuilt
 from quorumlog.wire.wording import counted
 
@@ -44,36 +46,29 @@ class RecordsRefused(ClusterError):
         return cls(code, sentence, errors)
 
 
-def check_records(
-    tp: TopicPartition, batch: Buffer, header: BatchHeader, config: TopicConfig, *, wall_ms: int, decompressed_bytes_max: int
-) -> None:
-    """Refuse a batch if records have timestamps outside the topic's limits, or lack keys in a compacted topic.
+def check_records(tp: TopicPartition, payload: bytes, header: BatchHeader, config: TopicConfig, *, wall_ms: int) -> None:
+    """Refuse a batch if its valid, decompressed records have timestamps outside the topic's limits, or lack needed keys.
 
     Raises INVALID_TIMESTAMP or INVALID_RECORD, with a list of those records.
     """
-    try:
-        if config.message_timestamp_type != APPEND_TIME:
-            records = iterate_records(batch, header, decompressed_bytes_max=decompressed_bytes_max)
-            _refuse(tp, ErrorCode.invalid_timestamp, _out_of_bounds(records, config, wall_ms))
-        if config.is_compacted:
-            pairs = keys_and_values(batch, header, decompressed_bytes_max=decompressed_bytes_max)
-            _refuse(tp, ErrorCode.invalid_record, _keyless(tp, pairs))
-    except BatchError as error:
-        raise ClusterError(ErrorCode.invalid_record, f"{tp}: {error}") from error
+    if config.message_timestamp_type != APPEND_TIME:
+        _refuse(tp, ErrorCode.invalid_timestamp, _out_of_bounds(walk_records(payload, header), header, config, wall_ms))
+    if config.is_compacted:
+        _refuse(tp, ErrorCode.invalid_record, _keyless(tp, walk_records(payload, header)))
 
 
-def _out_of_bounds(records: Iterator[Record], config: TopicConfig, wall_ms: int) -> Iterator[RecordError]:
-    earliest, latest = wall_ms - config.message_timestamp_before_max_ms, wall_ms + config.message_timestamp_after_max_ms
+def _out_of_bounds(records: Walk, header: BatchHeader, config: TopicConfig, wall_ms: int) -> Iterator[RecordError]:
+    earliest = wall_ms - config.message_timestamp_before_max_ms
+    latest = min(wall_ms + config.message_timestamp_after_max_ms, LONG_MAX)
     for number, record in enumerate(records):
-        if record.timestamp != NO_TIMESTAMP and not earliest <= record.timestamp <= latest:
-            yield RecordError(
-                number, f"Timestamp {record.timestamp} is out of range. It should be within [{earliest}, {latest}]."
-            )
+        timestamp = header.base_timestamp + record.timestamp_delta
+        if timestamp != NO_TIMESTAMP and not earliest <= timestamp <= latest:
+            yield RecordError(number, f"Timestamp {timestamp} is out of range. It should be within [{earliest}, {latest}].")
 
 
-def _keyless(tp: TopicPartition, pairs: Iterator[tuple[bytes | None, bytes | None]]) -> Iterator[RecordError]:
-    for number, (key, _) in enumerate(pairs):
-        if key is None:
+def _keyless(tp: TopicPartition, records: Walk) -> Iterator[RecordError]:
+    for number, record in enumerate(records):
+        if record.key is None:
             yield RecordError(number, f"Compacted topic cannot accept message without key in topic partition {tp}.")
 
 
@@ -84,23 +79,15 @@ def _refuse(tp: TopicPartition, code: ErrorCode, record_errors: Iterator[RecordE
         raise RecordsRefused.of(tp, code, errors)
 
 
-def recompressed(
-    tp: TopicPartition, batch: Buffer, header: BatchHeader, config: TopicConfig, *, decompressed_bytes_max: int
-) -> tuple[Buffer, BatchHeader]:
-    """Return the batch and its header, converted to the topic's `compression.type` if that differs.
+def recompressed(tp: TopicPartition, payload: bytes, header: BatchHeader, config: TopicConfig) -> tuple[Buffer, BatchHeader]:
+    """Build a batch and its header from decompressed records, with the `compression.type` that the topic demands.
 
-    Raises INVALID_RECORD, or MESSAGE_TOO_LARGE if the result exceeds the size limit.
+    Raises MESSAGE_TOO_LARGE if the result exceeds the size limit.
     """
-    wanted = wanted_compression(config)
-    if wanted is None or wanted == header.compression or not header.record_count:
-        return batch, header
-    try:
-        plain = decompress(header.compression, memoryview(batch)[HEADER_SIZE:], bytes_max=decompressed_bytes_max)
-    except BatchError as error:
-        raise ClusterError(ErrorCode.invalid_record, f"{tp}: {error}") from error
+    wanted = COMPRESSIONS[config.compression_type]
     whole = rebuilt(
         header,
-        bytes(plain),
+        payload,
         record_count=header.record_count,
         newest_timestamp=header.max_timestamp,
         compression=wanted,

@@ -8,10 +8,11 @@ the pass fails. To skip the batch would be wrong, because the tombstones of its 
 from quorumlog.host.ports import StorageError
 from quorumlog.wire.batches import HEADER_SIZE, BatchHeader, Buffer
 from quorumlog.wire.records.compression import decompress
+from quorumlog.wire.records.record import RECORD_BYTES_MIN
 
-from ..checks.admission import COMPACTED_RECORD_BYTES, RECORD_BYTES_MIN
 from .job import CleaningJob
 
+COMPACTED_RECORD_BYTES = 128  # each record of a compacted topic counts as at least so many bytes of `batch_bytes_max`
 COPIES = 4  # decompressed, as bytes, the kept records, and the new batch
 RECORD_BYTES = 2 * COMPACTED_RECORD_BYTES
 BATCHES_OF_WORK = 8  # the limit, as a multiple of `batch_bytes_max`

@@ -27,17 +27,17 @@ from contextlib import closing
 from dataclasses import replace
 from typing import Protocol
 
+from quorumlog.compiled.offset_map import OffsetMap
 from quorumlog.host.ports import Buffer, Disk, DiskFile, StorageError, Volume
 from quorumlog.wire.batches import HEADER, NO_TIMESTAMP, BatchError, BatchHeader
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.record import record_slices
+from quorumlog.wire.records.record import walk_records
 
 from ..log.index import BLOCK_ENTRIES, IndexEntry, encode_blocks
 from ..log.scan import walk_whole
 from ..log.segment import Segment, cleaned_name
 from .batch_memory import records_of
 from .job import CleanedGroup, CleanedLog, CleaningJob, SourceSegment, group_segments
-from .offset_map import OffsetMap
 from .record_filter import RecordFilter
 from .transactions import CleanedTransactions
 
@@ -150,21 +150,21 @@ class _Cleaning:
         if not header.record_count:
             return True
         try:
-            data = records_of(self.job, header, batch)
-            slices = list(record_slices(data, header))
+            records = list(walk_records(records_of(self.job, header, batch), header))
         except BatchError:  # the second read keeps it, and none of its keys may replace an earlier record
             transactions.on_unreadable(header)
             return True
         if header.is_control:
-            transactions.is_idle(header, slices[0][1])
+            transactions.is_idle(header, records[0].key)
             return True
         if transactions.is_aborted(header):
             return True
         base = header.base_offset
         first_dirty = self.job.first_dirty
         put = self.seen.put
-        for delta, key, _, _, _ in slices:
-            offset = base + delta
+        for record in records:
+            key = record.key
+            offset = base + record.offset_delta
             if key is None or offset < first_dirty:
                 continue
             while not put(key, offset):

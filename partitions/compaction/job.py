@@ -7,12 +7,15 @@ not be compacted: one that is active or too young, or has uncommitted records or
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.ids import Offset
 
 from ..log.segment import RELATIVE_OFFSET_MAX, Segment
 from ..producers.aborted import AbortedTransaction
+
+if TYPE_CHECKING:  # the metadata would double the time that the compacting process needs to start
+    from quorumlog.metadata.configs.topic import TopicConfig
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,12 +123,12 @@ class DirtyStats:
         total = self.clean_bytes + self.dirty_bytes
         return self.dirty_bytes / total if total else 0.0
 
-    def is_due(self, config: TopicConfig) -> bool:
+    def is_due(self, config: "TopicConfig") -> bool:
         """Return whether there are bytes to compact, and they exceed `max.compaction.lag.ms` or `min.cleanable.dirty.ratio`."""
         return self.dirty_bytes > 0 and (self.is_overdue or self.ratio > config.min_cleanable_dirty_ratio)
 
 
-def measure_dirty(segments: Sequence[Segment], config: TopicConfig, *, cleaned_to: int, limit: int, wall_ms: int) -> DirtyStats:
+def measure_dirty(segments: Sequence[Segment], config: "TopicConfig", *, cleaned_to: int, limit: int, wall_ms: int) -> DirtyStats:
     """Measure the compacted (clean) segments below `cleaned_to`, and the later (dirty) ones that can be compacted now.
 
     The dirty part ends before the first segment that is active, reaches beyond the offset `limit`, or is younger than
@@ -173,6 +176,6 @@ def group_segments(
         yield tuple(group)
 
 
-def _is_young(segment: Segment, config: TopicConfig, wall_ms: int) -> bool:
+def _is_young(segment: Segment, config: "TopicConfig", wall_ms: int) -> bool:
     """Return whether a segment has a record that is newer than `min.compaction.lag.ms`."""
     return config.min_compaction_lag_ms > 0 and segment.newest_ms > wall_ms - config.min_compaction_lag_ms

@@ -20,16 +20,17 @@ import copy
 from collections.abc import Sequence
 from typing import Self
 
+from quorumlog.compiled.offset_map import OffsetMap
+from quorumlog.compiled.walk import RawRecord
 from quorumlog.wire.batches import DELETE_HORIZON, NO_TIMESTAMP, BatchError, BatchHeader, Buffer
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.delay_entries import floor_in, is_entry
 from quorumlog.wire.records.producer_reset import is_reset
-from quorumlog.wire.records.record import Slice, record_slices, timestamp_delta, with_timestamp_delta
-from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
+from quorumlog.wire.records.record import walk_records, with_deltas
+from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt, with_only
 
 from .batch_memory import records_of
 from .job import CleaningJob
-from .offset_map import OffsetMap
 from .transactions import CleanedTransactions
 
 
@@ -68,34 +69,26 @@ class RecordFilter:
                 return batch
             return emptied(header._replace(attributes=0)) if is_last or self._is_needed(header) else None
         try:
-            data = records_of(self._job, header, batch)
-            slices = list(record_slices(data, header))
+            records = list(walk_records(records_of(self._job, header, batch), header))
         except BatchError:
             self.transactions.on_unreadable(header)
             self.first_unreadable = self.first_unreadable if self.unreadable else header.base_offset
             self.unreadable += 1
             return batch
-        kept, is_idle_marker = self._kept(header, slices)
-        self.records_read += len(slices)
+        kept, is_idle_marker = self._kept(header, records)
+        self.records_read += len(records)
         self.records_kept += len(kept)
         if not kept:
             if not is_last and not self._is_needed(header):
                 self.purged_to = header.next_offset if header.is_control else self.purged_to
                 return None
-            return batch if header.is_control or not slices else emptied(header)
-        has_deletions = is_idle_marker or (not header.is_control and not all(has_value for _, _, has_value, _, _ in kept))
+            return batch if header.is_control or not records else emptied(header)
+        has_deletions = is_idle_marker or (not header.is_control and not all(record.has_value for record in kept))
         if has_deletions and self.may_expire and header.delete_horizon_ms == NO_TIMESTAMP:
-            return _with_horizon(header, data, kept, self._job.now_ms + self._job.delete_retention_ms)
-        if len(kept) == len(slices):
-            return batch
-        return rebuilt(
-            header,
-            b"".join([data[start:end] for _, _, _, start, end in kept]),
-            record_count=len(kept),
-            newest_timestamp=_newest(header, data, kept),
-        )
+            return _with_horizon(header, kept, self._job.now_ms + self._job.delete_retention_ms)
+        return batch if len(kept) == len(records) else with_only(header, kept)
 
-    def _kept(self, header: BatchHeader, slices: list[Slice]) -> tuple[list[Slice], bool]:
+    def _kept(self, header: BatchHeader, records: list[RawRecord]) -> tuple[list[RawRecord], bool]:
         """Return the records of a batch that stay, and whether it is the marker of a transaction without remaining records.
 
         The batch is also reported to the tracker of transactions, so batches must come in the order of the log.
@@ -103,20 +96,20 @@ class RecordFilter:
         job = self._job
         is_past_horizon = self.may_expire and NO_TIMESTAMP < header.delete_horizon_ms <= job.now_ms - job.purge_delay_ms
         if header.is_control:
-            is_idle = self.transactions.is_idle(header, slices[0][1] if slices else None)
-            return ([] if is_idle and is_past_horizon else slices), is_idle
+            is_idle = self.transactions.is_idle(header, records[0].key if records else None)
+            return ([] if is_idle and is_past_horizon else records), is_idle
         if self.transactions.is_aborted(header):
             return [], False
         base = header.base_offset
         end = self._end_offset
         last_offset_of = self._last_offsets.get
         kept = []
-        for record in slices:
-            delta, key, has_value, _, _ = record
-            offset = base + delta
+        for record in records:
+            key = record.key
+            offset = base + record.offset_delta
             if offset < end and (key is None or offset < last_offset_of(key)):
                 continue
-            if offset < end and is_past_horizon and not has_value:
+            if offset < end and is_past_horizon and not record.has_value:
                 self.purged_to = offset + 1
             else:
                 kept.append(record)
@@ -135,18 +128,15 @@ class RecordFilter:
         return header.is_control and header.producer_epoch == producer.epoch
 
 
-def _with_horizon(header: BatchHeader, data: bytes, kept: Sequence[Slice], horizon_ms: int) -> bytes:
+def _with_horizon(header: BatchHeader, kept: Sequence[RawRecord], horizon_ms: int) -> bytes:
     """Rebuild a batch from the `kept` records, with a delete horizon in its header (KIP-534).
 
     The horizon replaces the base timestamp, so the timestamp delta of each record is adjusted.
     """
     shift = header.base_timestamp - horizon_ms
-    records = [with_timestamp_delta(data, start, end, timestamp_delta(data, start)[0] + shift) for _, _, _, start, end in kept]
-    newest = _newest(header, data, kept)
+    records = [
+        with_deltas(record, timestamp_delta=record.timestamp_delta + shift, offset_delta=record.offset_delta) for record in kept
+    ]
+    newest = newest_timestamp(header, kept)
     header = header._replace(attributes=header.attributes | DELETE_HORIZON, base_timestamp=horizon_ms)
     return rebuilt(header, b"".join(records), record_count=len(records), newest_timestamp=newest)
-
-
-def _newest(header: BatchHeader, data: bytes, kept: Sequence[Slice]) -> int:
-    """Return the greatest timestamp for a batch that has only the `kept` records."""
-    return newest_timestamp(header, data, (start for _, _, _, start, _ in kept))

@@ -6,9 +6,9 @@ The hashes are stored, so a change of this file needs a new level.
 from hashlib import blake2b
 from operator import itemgetter
 
+from quorumlog.compiled.walk import RawHeader, RawRecord
 from quorumlog.wire.delays import DELAYED_UNTIL
-from quorumlog.wire.records.record import varint
-from quorumlog.wire.records.walks import EVENT_SCOPE
+from quorumlog.wire.event_ids import EVENT_ID, EVENT_SCOPE
 
 from .event_ids import ID_BYTES
 
@@ -18,52 +18,30 @@ _EMPTY_DIGEST = blake2b(digest_size=ID_BYTES, person=b"content")  # a copy is ch
 _NAME = itemgetter(0)
 
 
-def hash_content(data: bytes, start: int) -> tuple[bytes, bytes | None]:
-    """Hash the key, the value and the headers of the valid record at byte `start`. The order of the headers does not count.
+def event_id_in(headers: list[RawHeader]) -> bytes | None:
+    """Return the value of the last header `event-id`. An empty one counts as none."""
+    for name, value, _ in reversed(headers):
+        if name == EVENT_ID:
+            return value or None
+    return None
+
+
+def hash_content(record: RawRecord, headers: list[RawHeader]) -> tuple[bytes, bytes | None]:
+    """Hash the key, the value and the headers of a record. The order of the headers does not count.
 
     Also return the record's scope, which is not hashed, or None if it lacks that header.
     """
-    key_at, headers_at = _key_and_value(data, start)
     digest = _EMPTY_DIGEST.copy()
-    digest.update(data[key_at:headers_at])
-    count, position = varint(data, headers_at)
-    headers = []
+    digest.update(record.key_and_value)
     scope = None
-    for _ in range(count):
-        size, name_at = varint(data, position)
-        name = data[name_at : name_at + size]
-        size, value_at = varint(data, name_at + size)
-        end = value_at + size if size > 0 else value_at
+    for name, value, encoded in sorted(headers, key=_NAME) if len(headers) > 1 else headers:  # one name's values keep their order
         if name == EVENT_SCOPE:
-            scope = data[value_at:end]
+            scope = value or b""
         elif name not in IGNORED_HEADERS:
-            headers.append((name, data[position:end]))
-        position = end
-    if count > 1:
-        headers.sort(key=_NAME)  # the values of one name keep their order
-    for _, encoded in headers:
-        digest.update(encoded)
+            digest.update(encoded)
     return digest.digest(), scope
 
 
-def hash_key_and_value(data: bytes, start: int, id_hash: bytes) -> bytes:
-    """Hash the key and the value of the valid record at byte `start`, together with the hash of an event id."""
-    key_at, headers_at = _key_and_value(data, start)
-    return blake2b(data[key_at:headers_at], digest_size=ID_BYTES, key=id_hash, person=b"key and value").digest()
-
-
-def _key_and_value(data: bytes, start: int) -> tuple[int, int]:
-    """Return where a record's key begins, and where its value ends."""
-    position = start
-    while data[position] > 0x7F:  # the length
-        position += 1
-    position += 2  # the attributes
-    while data[position] > 0x7F:  # the timestamp
-        position += 1
-    position += 1
-    while data[position] > 0x7F:  # the offset
-        position += 1
-    key_at = position + 1
-    size, position = varint(data, key_at)
-    size, position = varint(data, position + size if size > 0 else position)
-    return key_at, position + size if size > 0 else position
+def hash_key_and_value(record: RawRecord, id_hash: bytes) -> bytes:
+    """Hash the key and the value of a record, together with the hash of an event id."""
+    return blake2b(record.key_and_value, digest_size=ID_BYTES, key=id_hash, person=b"key and value").digest()

@@ -17,14 +17,15 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
+from quorumlog.compiled.walk import RawRecord
 from quorumlog.host.pausable import Pausable
 from quorumlog.host.ports import KVStore, WriteBatch
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.internal_topics import is_internal
-from quorumlog.wire.batches import CONTROL, HEADER_SIZE, TRANSACTIONAL, BatchError, BatchHeader, Buffer
+from quorumlog.wire.batches import CONTROL, TRANSACTIONAL, BatchError, BatchHeader, Buffer
+from quorumlog.wire.event_ids import EVENT_ID
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.compression import decompress
-from quorumlog.wire.records.walks import EVENT_ID, RECORDS_MAX, Marked, records_with_event_ids
+from quorumlog.wire.records.record import RECORDS_MAX, payload_of, walk_with_headers
 from quorumlog.wire.values import Value
 
 from ..budgets import CacheLimit
@@ -33,7 +34,7 @@ from ..log.directory import Location
 from ..log.part import DiscardPoint, DropPoint, StoredBatch
 from ..results import EarlierState, LackedState, StatePart
 from .chunks import CHUNK_IDS_MAX, Chunk, encode_joined, id_count, stored_chunks
-from .content import hash_content, hash_key_and_value
+from .content import event_id_in, hash_content, hash_key_and_value
 from .event_ids import EventIds, Pair, hashed, scoped
 from .index import IdIndex, delete_index
 
@@ -52,11 +53,10 @@ class IdempotencyKey(NamedTuple):
 
 
 class Events(Value, frozen=True):
-    """The decompressed records of a batch, with the hashes that identify those with an event id (`originals.py`)."""
+    """The records of a batch, with the hashes that identify those with an event id (`originals.py`)."""
 
-    data: bytes
-    # For each record: offset delta, event id, start and end in `data`. Empty if no record can have an event id.
-    marked: list[Marked]
+    records: list[RawRecord]  # empty if none can have an event id
+    event_ids: list[bytes | None]  # for each one
     ids: list[bytes | None]  # for each one, the hash that it shares only with its retries
     keyed: dict[bytes, IdempotencyKey]  # for those of `ids` whose record has a scope
 
@@ -67,7 +67,7 @@ class Events(Value, frozen=True):
         """
         id_hashes = {identity: key.id_hash for identity, key in self.keyed.items()}
         if has_ids_alone:
-            for (_, event_id, _, _), identity in zip(self.marked, self.ids, strict=True):
+            for event_id, identity in zip(self.event_ids, self.ids, strict=True):
                 if identity and event_id:
                     id_hashes.setdefault(identity, hashed(event_id))
         if not id_hashes:
@@ -356,35 +356,29 @@ def may_have_ids(header: BatchHeader) -> bool:
     return not header.attributes & (TRANSACTIONAL | CONTROL) and header.record_count > 0
 
 
-def payload_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> bytes:
-    """Return the decompressed records of a batch. Raises BatchError."""
-    return bytes(decompress(header.compression, memoryview(batch)[HEADER_SIZE : header.size], bytes_max=bytes_max))
-
-
-def events_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> Events:
-    """Decompress a batch, and hash each record that has an event id. Safe to call from any thread. Raises BatchError."""
+def events_of(payload: bytes, header: BatchHeader) -> Events:
+    """Hash each record in a decompressed payload that has an event id. Safe to call from any thread. Raises BatchError."""
     if header.record_count > RECORDS_MAX:
         raise BatchError(f"the batch has {header.record_count} records; at most {RECORDS_MAX} can be checked for duplicates")
-    data = payload_of(batch, header, bytes_max)
-    marked = records_with_event_ids(data, header) if EVENT_ID in data else []
-    ids: list[bytes | None] = []
-    keyed = {}
-    for _, event_id, start, _ in marked:
-        if not event_id:
-            ids.append(None)
-            continue
-        identity, scope = hash_content(data, start)
-        if scope is not None:
-            key = IdempotencyKey(event_id, scoped(hashed(event_id), scope) if scope else hashed(event_id), identity)
-            identity = hash_key_and_value(data, start, key.id_hash)
-            keyed[identity] = key
-        ids.append(identity)
-    return Events(data, marked, ids, keyed)
+    events = Events([], [], [], {})
+    for record, headers in walk_with_headers(payload, header) if EVENT_ID in payload else ():
+        identity = None
+        event_id = event_id_in(headers)
+        if event_id:
+            identity, scope = hash_content(record, headers)
+            if scope is not None:
+                key = IdempotencyKey(event_id, scoped(hashed(event_id), scope) if scope else hashed(event_id), identity)
+                identity = hash_key_and_value(record, key.id_hash)
+                events.keyed[identity] = key
+        events.records.append(record)
+        events.event_ids.append(event_id)
+        events.ids.append(identity)
+    return events
 
 
 def ids_in(batch: Buffer, header: BatchHeader, bytes_max: int, *, has_ids_alone: bool) -> list[Pair]:
     """Return the hashes that a log remembers of a stored batch, with their offsets. Raises BatchError."""
-    events = events_of(batch, header, bytes_max)
-    identified = zip(events.marked, events.ids, strict=True)
-    pairs = [(identity, header.base_offset + record[0]) for record, identity in identified if identity]
+    events = events_of(payload_of(batch, header, bytes_max), header)
+    identified = zip(events.records, events.ids, strict=True)
+    pairs = [(identity, header.base_offset + record.offset_delta) for record, identity in identified if identity]
     return events.with_keys(pairs, has_ids_alone=has_ids_alone)

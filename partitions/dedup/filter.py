@@ -6,11 +6,11 @@
   committed, because an uncommitted one can still be truncated.
 """
 
+from quorumlog.compiled.walk import RawRecord
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.wire.batches import BatchHeader, Buffer, read_header
 from quorumlog.wire.ids import Offset
-from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
-from quorumlog.wire.records.walks import Marked
+from quorumlog.wire.records.rewriting import emptied, with_only
 from quorumlog.wire.values import Value
 
 from ..checks.topic_rules import level_of, wanted_compression
@@ -50,20 +50,19 @@ def drop_duplicates(
     A record is a duplicate if `find_originals` has put it into `known`, or if it repeats an earlier one of the same batch. The
     new ids are returned, and not yet remembered.
     """
-    marked, ids = events.marked, events.ids
-    if not any(ids):
+    if not any(events.ids):
         return DeduplicatedBatch(batch, header, [])
     offsets_by_id = dict(known)
-    kept: list[Marked] = []
+    kept: list[RawRecord] = []
     learned: list[Pair] = []
     originals: list[int] = []
-    for record, event_id in zip(marked, ids, strict=True):
+    for record, event_id in zip(events.records, events.ids, strict=True):
         if event_id is None:
             kept.append(record)
         elif event_id in offsets_by_id:
             originals.append(offsets_by_id[event_id])
         else:
-            offsets_by_id[event_id] = end_offset + record[0]
+            offsets_by_id[event_id] = end_offset + record.offset_delta
             learned.append((event_id, offsets_by_id[event_id]))
             kept.append(record)
     learned = events.with_keys(learned, has_ids_alone=dedup.has_ids_alone)
@@ -73,7 +72,8 @@ def drop_duplicates(
     if not kept:
         remaining = emptied(header)
         return DeduplicatedBatch(remaining, read_header(remaining), [], OriginalOffsets(originals[0], max(originals)))
-    remaining = _with_only(header, events.data, kept, config)
+    wanted = wanted_compression(config)
+    remaining = with_only(header, kept, compression=wanted, level=None if wanted is None else level_of(wanted, config))
     return DeduplicatedBatch(remaining, read_header(remaining), learned)
 
 
@@ -89,16 +89,3 @@ def originals_of_repeat(events: Events, originals: dict[bytes, Offset], known: P
     if not is_known or any(first_copy.first <= offset <= first_copy.last for offset in originals.values()):
         return first_copy
     return OriginalOffsets(originals[ids[0]], max(first_copy.last, *originals.values()))
-
-
-def _with_only(header: BatchHeader, data: bytes, kept: list[Marked], config: TopicConfig) -> bytes:
-    """Rebuild a batch with only the `kept` records."""
-    wanted = wanted_compression(config)
-    return rebuilt(
-        header,
-        b"".join([data[start:end] for _, _, start, end in kept]),
-        record_count=len(kept),
-        newest_timestamp=newest_timestamp(header, data, (start for _, _, start, _ in kept)),
-        compression=wanted,
-        level=None if wanted is None else level_of(wanted, config),
-    )

@@ -10,22 +10,21 @@ Up to version 0.6, a log could remember the hash of an id alone. That proves no 
 from collections.abc import Callable
 from contextlib import suppress
 
+from quorumlog.compiled.walk import RawRecord
 from quorumlog.wire.batches import BatchError
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
-from quorumlog.wire.records.walks import records_with_event_ids
+from quorumlog.wire.records.record import payload_of, walk_with_headers
 
 from ..log.log import Log
 from ..log.scan import DamagedBatch
 from .content import hash_content, hash_key_and_value
-from .dedup import Dedup, Events, payload_of
+from .dedup import Dedup, Events
 from .event_ids import hashed
 
 READ_BYTES_MAX = 16 << 20  # of decompressed originals, for one batch: they are read on the event loop
 SHOWN_BYTES = 100
 CLAIMS_TOPIC = "kombu.claims"  # after a prefix; `clients/celery/claims.py` writes it
-
-LocatedRecord = tuple[bytes, int]  # decompressed records, and the position of one of them
 
 
 class StoredRecords:
@@ -33,10 +32,10 @@ class StoredRecords:
 
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._records: dict[Offset, LocatedRecord] = {}
+        self._records: dict[Offset, RawRecord] = {}
         self._bytes_left = READ_BYTES_MAX
 
-    def at(self, offset: Offset) -> LocatedRecord | None:
+    def at(self, offset: Offset) -> RawRecord | None:
         """Return the record at `offset`, or None if it is deleted or damaged, or the limit is reached."""
         if offset not in self._records and offset >= self._log.start_offset and self._bytes_left > 0:
             with suppress(DamagedBatch, BatchError):
@@ -51,13 +50,12 @@ class StoredRecords:
         bytes_max = self._bytes_left
         self._bytes_left = 0  # if the batch is invalid or too large, no further one is read
         data = payload_of(segment.read(located.position, header.size), header, bytes_max) if header.record_count else b""
-        for delta, _, start, _ in records_with_event_ids(data, header):
-            self._records[header.base_offset + delta] = data, start
+        self._records |= {header.base_offset + record.offset_delta: record for record, _ in walk_with_headers(data, header)}
         self._bytes_left = bytes_max - max(len(data), header.size)
 
 
 def find_originals(
-    events: Events, dedup: Dedup, record_at: Callable[[Offset], LocatedRecord | None], wall_ms: int
+    events: Events, dedup: Dedup, record_at: Callable[[Offset], RawRecord | None], wall_ms: int
 ) -> dict[bytes, Offset]:
     """Return the offset of the original of each duplicate in a batch, by its hash in `events.ids`."""
     originals = dedup.lookup([identity for identity in events.ids if identity is not None], wall_ms)
@@ -70,14 +68,17 @@ def find_originals(
     if not dedup.may_have_ids_alone:
         return originals
     id_hashes = {
-        identity: keyed[identity].id_hash if identity in keyed else hashed(record[1])
-        for record, identity in zip(events.marked, events.ids, strict=True)
-        if identity and record[1] and identity not in originals
+        identity: keyed[identity].id_hash if identity in keyed else hashed(event_id)
+        for event_id, identity in zip(events.event_ids, events.ids, strict=True)
+        if identity and event_id and identity not in originals
     }
     same_ids = dedup.lookup(list(id_hashes.values()), wall_ms)
     for identity, id_hash in id_hashes.items() if same_ids else ():
         if id_hash in same_ids and (earlier := record_at(same_ids[id_hash])) is not None:
-            earlier_identity = hash_key_and_value(*earlier, id_hash) if identity in keyed else hash_content(*earlier)[0]
+            if identity in keyed:
+                earlier_identity = hash_key_and_value(earlier, id_hash)
+            else:
+                earlier_identity, _ = hash_content(earlier, earlier.headers())
             if earlier_identity == identity:
                 originals[identity] = same_ids[id_hash]
     return originals

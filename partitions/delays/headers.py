@@ -6,14 +6,15 @@ without records, so that the producer's sequence and transaction continue. The f
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
+from quorumlog.compiled.walk import RawHeader, RawRecord, Reader
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.metadata.features.delays import DELAY_ENABLE, DELAY_MAX
-from quorumlog.wire.batches import HEADER_SIZE, NO_PRODUCER, NO_SEQUENCE, BatchHeader, Buffer, read_header
+from quorumlog.wire.batches import HEADER_SIZE, NO_PRODUCER, NO_SEQUENCE, BatchHeader, read_header
 from quorumlog.wire.delays import DELAYED_UNTIL, DELIVER_AFTER, DELIVER_AT, DELIVER_CANCEL, DELIVER_ID, ID_BYTES_MAX, OFFSET_ID
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import Offset, TopicPartition
@@ -27,9 +28,8 @@ from quorumlog.wire.records.delay_entries import (
     encode_as_records,
     encode_targets,
 )
-from quorumlog.wire.records.record import signed_varint, varint
-from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt
-from quorumlog.wire.records.walks import records_with_event_ids
+from quorumlog.wire.records.record import signed_varint, walk_with_headers
+from quorumlog.wire.records.rewriting import emptied, with_only
 
 from ..checks.topic_rules import RECORD_ERRORS_MAX, RecordsRefused, level_of, wanted_compression
 
@@ -41,9 +41,6 @@ _AT, _AFTER, _ID, _CANCEL, _UNTIL = (
 )
 _DELAY_HEADERS = frozenset({_AT, _AFTER, _ID, _CANCEL, _UNTIL})
 _OFFSET_ID = OFFSET_ID.encode()
-# The name of a header that asks for a delay or a cancellation, after the last byte of its length. The pattern begins with a
-# literal, because the search for one is ten times as fast as that for a letter in either case.
-_REQUEST_NAME = re.compile(rb"-(?<=[\x00\x14\x1c\x20](?i:deliver)-)(?i:at|after-ms|cancel)")
 _NUMBER = re.compile(rb"[0-9]{1,18}")
 
 
@@ -125,16 +122,11 @@ def is_offset(name: bytes) -> bool:
     return name.startswith(_OFFSET_ID)
 
 
-def may_have_requests(data: Buffer) -> bool:
-    """Return whether decompressed records can have a delay header. It is a quick test with rare false positives."""
-    return _REQUEST_NAME.search(data) is not None
-
-
 def refuse_requests(tp: TopicPartition, data: bytes, header: BatchHeader) -> None:
     """Raise INVALID_RECORD if a record asks for a delay or a cancellation, in a topic without delays. Raises BatchError, too."""
     errors = list[RecordError]()
-    for index, (_, _, start, _) in enumerate(records_with_event_ids(data, header)):
-        names = (name for name, _, _, _ in _headers(data, _skip(data, _skip(data, _body_at(data, start)))))
+    for index, (_, headers) in enumerate(walk_with_headers(data, header)):
+        names = (name.lower() for name, _, _ in headers)
         if name := next((name for name in names if name in (_AT, _AFTER, _CANCEL)), None):
             reason = f"The header {name.decode()} needs {DELAY_ENABLE}=true on the topic, which has no delays."
             errors.append(RecordError(index, reason))
@@ -151,18 +143,18 @@ def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicCon
     too many delayed records.
     """
     requests = list[DelayRequest]()
-    kept = list[tuple[int, int]]()
+    kept = list[RawRecord]()
     errors = list[RecordError]()
-    for delta, _, start, end in records_with_event_ids(data, header):
+    for record, headers in walk_with_headers(data, header):
         try:
-            request = _request(data, start, delta, config.quorumlog_delay_max_ms, wall_ms)
+            request = _request(record, headers, config.quorumlog_delay_max_ms, wall_ms)
         except ValueError as error:
-            errors.append(RecordError(delta, str(error)))
+            errors.append(RecordError(record.offset_delta, str(error)))
             if len(errors) == RECORD_ERRORS_MAX:
                 break
             continue
         if request is None:
-            kept.append((start, end))
+            kept.append(record)
         else:
             requests.append(request)
     if errors:
@@ -170,7 +162,7 @@ def split(tp: TopicPartition, data: bytes, header: BatchHeader, config: TopicCon
     if len(requests) > DELAYED_MAX:
         reason = f"{tp}: a batch with {len(requests)} delayed records; at most {DELAYED_MAX} are allowed"
         raise ClusterError(ErrorCode.message_too_large, reason)
-    return Split(requests, _rest(data, header, kept, config)) if requests else None
+    return Split(requests, _rest(header, kept, config)) if requests else None
 
 
 def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) -> bytes:
@@ -186,40 +178,35 @@ def delivered_batch(items: Sequence[Item], config: TopicConfig, wall_ms: int) ->
 
 def key_of(item: Item | DelayRequest) -> bytes | None:
     """Return the record key of a delayed record, or None if it has none."""
-    size, position = varint(item.body, 0)
-    return None if size < 0 else item.body[position : position + size]
+    reader = Reader(item.body, 0, len(item.body))
+    return reader.last_field(reader.skip_field())
 
 
-def _rest(data: bytes, header: BatchHeader, kept: list[tuple[int, int]], config: TopicConfig) -> bytes:
-    """Rebuild a batch with only the records at the byte ranges in `kept`. Its range of offsets is unchanged."""
+def _rest(header: BatchHeader, kept: list[RawRecord], config: TopicConfig) -> bytes:
+    """Rebuild a batch with only the `kept` records. Its range of offsets is unchanged."""
     if not kept:
         return emptied(header)
-    newest = newest_timestamp(header, data, (start for start, _ in kept))
-    records = b"".join([data[start:end] for start, end in kept])
     wanted = wanted_compression(config)
     # A level belongs to one codec. If the batch has another one, the inspection converts the result, and checks its size.
     level = level_of(wanted, config) if wanted is not None and wanted == header.compression else None
-    rest = rebuilt(header, records, record_count=len(kept), newest_timestamp=newest, level=level)
-    assert read_header(rest).last_offset_delta == header.last_offset_delta
-    return rest
+    return with_only(header, kept, level=level)
 
 
-def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: int) -> DelayRequest | None:
-    """Parse the delay headers of the well-formed record at byte `start`.
+def _request(record: RawRecord, headers: list[RawHeader], delay_max_ms: int, wall_ms: int) -> DelayRequest | None:
+    """Parse the delay headers of a record.
 
     Return None for an ordinary record. Raises ValueError with a message for the producer if the headers are invalid.
     """
-    body_at = _body_at(data, start)
-    headers_at = _skip(data, _skip(data, body_at))
     delay_headers = dict[bytes, bytes]()
     kept_headers = list[bytes]()
     repeated = b""
-    for name, position, value_at, end in _headers(data, headers_at):
+    for written_name, value, encoded in headers:
+        name = written_name.lower()
         if name in _DELAY_HEADERS and name != _UNTIL:
             repeated = name if name in delay_headers else repeated
-            delay_headers[name] = data[value_at:end]
+            delay_headers[name] = value or b""
         if name == _ID or name not in _DELAY_HEADERS:
-            kept_headers.append(data[position:end])
+            kept_headers.append(encoded)
     chosen = [name.decode() for name in (_AT, _AFTER, _CANCEL) if name in delay_headers]
     if not chosen:
         return None
@@ -229,38 +216,17 @@ def _request(data: bytes, start: int, delta: int, delay_max_ms: int, wall_ms: in
         raise ValueError(f"The header {repeated.decode()} occurs more than once.")
     if _CANCEL in delay_headers:
         name = _id(DELIVER_CANCEL, delay_headers[_CANCEL])
-        key = data[varint(data, body_at)[1] : _skip(data, body_at)]
+        key = record.key or b""
         is_placeholder = key == name and is_offset(name)  # earlier versions of `quorumlog delays cancel` send this key
-        return DelayRequest(delta, CANCELLATION, 0, name, b"", b"" if is_placeholder else key)
+        return DelayRequest(record.offset_delta, CANCELLATION, 0, name, b"", b"" if is_placeholder else key)
     at_ms, after_ms = (_time(delay_headers[_AT]), 0) if _AT in delay_headers else (0, _delay(delay_headers[_AFTER]))
     if (delay_ms := max(after_ms, at_ms - wall_ms)) > delay_max_ms:
         raise ValueError(f"The header {chosen[0]} requests a delay of {delay_ms} ms; {DELAY_MAX} is {delay_max_ms}.")
     # The count includes `delayed-until`, which is added at the delivery.
-    body = b"".join([data[body_at:headers_at], signed_varint(len(kept_headers) + 1), *kept_headers])
-    return DelayRequest(delta, at_ms, after_ms, _id(DELIVER_ID, delay_headers[_ID]) if _ID in delay_headers else b"", body)
-
-
-def _body_at(data: bytes, start: int) -> int:
-    """Return the position of the key of the record at byte `start`: after its length, attributes, time and offset."""
-    return varint(data, varint(data, varint(data, start)[1] + 1)[1])[1]
-
-
-def _headers(data: bytes, headers_at: int) -> Iterator[tuple[bytes, int, int, int]]:
-    """Yield each header of a well-formed record: its name in lower case, and where it begins, its value begins, and it ends."""
-    count, position = varint(data, headers_at)
-    for _ in range(count):
-        size, name_at = varint(data, position)
-        name = data[name_at : name_at + size].lower()
-        size, value_at = varint(data, name_at + size)
-        end = value_at + max(0, size)
-        yield name, position, value_at, end
-        position = end
-
-
-def _skip(data: bytes, position: int) -> int:
-    """Return the position after the length-prefixed field at `position`."""
-    size, position = varint(data, position)
-    return position + max(0, size)
+    body = b"".join([record.key_and_value, signed_varint(len(kept_headers) + 1), *kept_headers])
+    return DelayRequest(
+        record.offset_delta, at_ms, after_ms, _id(DELIVER_ID, delay_headers[_ID]) if _ID in delay_headers else b"", body
+    )
 
 
 def _delay(value: bytes) -> int:

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, BatchHeader
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.compression import decompress
-from quorumlog.wire.records.record import record_slices, timestamp_delta
+from quorumlog.wire.records.record import walk_records
 
 from ..log.log import Log
 from ..log.scan import LocatedBatch, read_bytes, walk
@@ -93,18 +93,19 @@ class Digester:
         """
         try:
             data = bytes(decompress(header.compression, batch[HEADER_SIZE:], bytes_max=self._decompressed_bytes_max))
-            for count, _ in enumerate(record_slices(data, header), 1):  # all must be readable before the first one counts
+            for count, _ in enumerate(walk_records(data, header), 1):  # all must be readable before the first one counts
                 if count % STEP_RECORDS == 0:
                     yield 0
         except BatchError:  # compaction keeps such a batch, and lets none of its keys replace a record
             if self._part.slice == 0:
                 self.add_batch(header, is_aborted=False)
             return
-        for count, (delta, key, has_value, start, end) in enumerate(record_slices(data, header), 1):
-            offset = header.base_offset + delta
+        for count, record in enumerate(walk_records(data, header), 1):
+            offset = header.base_offset + record.offset_delta
+            key = record.key
             if key is not None and offset >= self._part.start:  # compaction removes records without a key
                 # The timestamp is left out, because a delete horizon changes its encoding (KIP-534).
-                self._add_record(offset, key, data[timestamp_delta(data, start)[2] : end] if has_value else None)
+                self._add_record(offset, key, data[record.timestamp_end : record.end] if record.has_value else None)
             if count % STEP_RECORDS == 0:
                 yield STEP_RECORDS
         yield header.record_count % STEP_RECORDS

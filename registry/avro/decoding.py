@@ -1,81 +1,63 @@
-"""Validation of bytes against an Avro schema. The data are only skipped: no values are built.
+"""Checks bytes against an Avro schema, with the types of `compiled/avro.py`."""
 
-Why no library: those in C read a list of a billion nulls from five bytes, and records within records until the stack overflows.
-Here, the time is limited by `Effort`, and the depth by Python.
+import sys
 
-A schema becomes a function that returns the position behind its data:
-
-    record   its fields, one after the other
-    union    the number of the branch, its data
-    array    blocks: the number of items (negative: with a size in bytes behind it), the items; a block of 0 items ends it
-    map      the same, with a string before each item
-"""
-
-from collections.abc import Callable
+from quorumlog.compiled import avro
+from quorumlog.compiled.errors import AvroMismatch
 
 from ..parsed import Effort
 from .types import AvroType
 
-Read = Callable[[bytes, int, Effort], int]
-SIZES = {"float": 4, "double": 8}
+PRIMITIVES = {
+    "null": avro.Type(),
+    "boolean": avro.Boolean(),
+    "int": avro.Int(),
+    "long": avro.Long(),
+    "float": avro.Fixed(4),
+    "double": avro.Fixed(8),
+    "bytes": avro.Bytes(),
+    "string": avro.String(),
+}
 
 
-class AvroMismatch(ValueError):
-    """The data do not fit the schema. `field_path` has the names of the fields around the error, the innermost first."""
+class DataCheck:
+    """The check of data against one schema."""
 
-    def __init__(self, reason: str) -> None:
-        super().__init__(reason)
-        self.field_path: list[str] = []
+    def __init__(self, schema: AvroType) -> None:
+        self._records: dict[int, avro.Record] = {}  # a record can contain itself
+        self._type = self._type_of(schema)
 
-    def __str__(self) -> str:
-        reason = str(self.args[0])
-        return f"{'.'.join(reversed(self.field_path))}: {reason}" if self.field_path else reason
+    def mismatch(self, encoded: bytes, effort: Effort) -> str | None:
+        """Return why the bytes are not one value of the schema, or None. Raises TooMuchWork and RecursionError."""
+        data = avro.Data(encoded, effort)
+        try:
+            self._type.skip(data)
+        except AvroMismatch as error:
+            return avro.TOO_SHORT if error.args == (avro.TOO_SHORT,) else str(error)
+        return f"{data.bytes_left} bytes follow the data" if data.bytes_left else None
 
-
-def reader_of(schema: AvroType) -> Read:
-    """Compile a schema into a function that skips one value and returns the position after it.
-
-    That function raises AvroMismatch, IndexError or RecursionError for data that do not fit, and TooMuchWork.
-    """
-    return _Compiler().read(schema)
-
-
-class _Compiler:
-    def __init__(self) -> None:
-        self._records: dict[int, Read] = {}  # a record can contain itself
-
-    def read(self, schema: AvroType) -> Read:
+    def _type_of(self, schema: AvroType) -> avro.Type:
         match schema.kind:
-            case "null":
-                return _nothing
-            case "boolean":
-                return _boolean
-            case "int":
-                return _int
-            case "long":
-                return _long
-            case "float" | "double":
-                return _sized(SIZES[schema.kind])
+            case kind if kind in PRIMITIVES:
+                return PRIMITIVES[kind]
             case "fixed":
-                return _sized(schema.size)
-            case "bytes":
-                return _bytes
-            case "string":
-                return _string
+                return avro.Fixed(min(schema.size, sys.maxsize))
             case "enum":
-                return _enum(len(schema.symbols))
+                return avro.Enum(len(schema.symbols))
             case "union":
-                return _union([self.read(branch) for branch in schema.inner])
-            case "array" | "map":
-                item = schema.inner[0]
-                return _blocks(self.read(item), has_keys=schema.kind == "map", is_empty=_is_empty(item, set()))
+                return avro.Union([self._type_of(branch) for branch in schema.inner])
+            case "array":
+                return avro.Blocks(PRIMITIVES["null"], self._type_of(schema.inner[0]), _is_empty(schema.inner[0], set()))
+            case "map":
+                return avro.Blocks(PRIMITIVES["string"], self._type_of(schema.inner[0]), False)
         return self._record(schema)
 
-    def _record(self, schema: AvroType) -> Read:
+    def _record(self, schema: AvroType) -> avro.Record:
         if id(schema) not in self._records:
-            fields: list[tuple[str, Read]] = []
-            self._records[id(schema)] = _record(fields)
-            fields += [(field.name, self.read(field.type)) for field in schema.fields if not _is_empty(field.type, set())]
+            record = self._records[id(schema)] = avro.Record()
+            record.fields = [
+                (field.name, self._type_of(field.type)) for field in schema.fields if not _is_empty(field.type, set())
+            ]
         return self._records[id(schema)]
 
 
@@ -86,141 +68,3 @@ def _is_empty(schema: AvroType, seen: set[int]) -> bool:
         seen.add(id(schema))
         return is_new and all(_is_empty(field.type, seen) for field in schema.fields)
     return schema.kind == "null" or (schema.kind == "fixed" and schema.size == 0)
-
-
-def _nothing(_data: bytes, position: int, _effort: Effort) -> int:
-    return position
-
-
-def _boolean(data: bytes, position: int, _effort: Effort) -> int:
-    if data[position] > 1:
-        raise AvroMismatch(f"{data[position]} is no boolean")
-    return position + 1
-
-
-def _int(data: bytes, position: int, _effort: Effort) -> int:
-    value, position = _number(data, position)
-    if not -(1 << 31) <= value < 1 << 31:
-        raise AvroMismatch(f"{value} is no int")
-    return position
-
-
-def _long(data: bytes, position: int, _effort: Effort) -> int:
-    return _number(data, position)[1]
-
-
-def _number(data: bytes, position: int) -> tuple[int, int]:
-    """Read a zigzag varint of at most 64 bits, and return it with the position after it."""
-    value = data[position]
-    position += 1
-    if value > 0x7F:
-        value &= 0x7F
-        shift = 7
-        while True:
-            byte = data[position]
-            position += 1
-            value |= (byte & 0x7F) << shift
-            if byte < 0x80:
-                break
-            shift += 7
-            if shift > 63:
-                raise AvroMismatch("a number has more than 64 bits")
-    return (value >> 1) ^ -(value & 1), position
-
-
-def _sized(size: int) -> Read:
-    """Return a reader that skips a fixed number of bytes."""
-
-    def read(data: bytes, position: int, _effort: Effort) -> int:
-        return _within(data, position + size)
-
-    return read
-
-
-def _bytes(data: bytes, position: int, _effort: Effort) -> int:
-    size, position = _number(data, position)
-    if size < 0:
-        raise AvroMismatch(f"the length {size} is negative")
-    return _within(data, position + size)
-
-
-def _string(data: bytes, position: int, _effort: Effort) -> int:
-    size, position = _number(data, position)
-    end = position + size
-    if size < 0:
-        raise AvroMismatch(f"the length {size} is negative")
-    if end > len(data):
-        raise IndexError(end)
-    try:
-        data[position:end].decode()
-    except UnicodeDecodeError:
-        raise AvroMismatch("a string is not UTF-8") from None
-    return end
-
-
-def _within(data: bytes, end: int) -> int:
-    """Return the position `end`. Raises IndexError if it is beyond the data."""
-    if end > len(data):
-        raise IndexError(end)
-    return end
-
-
-def _enum(count: int) -> Read:
-    def read(data: bytes, position: int, _effort: Effort) -> int:
-        index, position = _number(data, position)
-        if not 0 <= index < count:
-            raise AvroMismatch(f"an enum with {count} symbols has no symbol {index}")
-        return position
-
-    return read
-
-
-def _union(branches: list[Read]) -> Read:
-    def read(data: bytes, position: int, effort: Effort) -> int:
-        index, position = _number(data, position)
-        if not 0 <= index < len(branches):
-            raise AvroMismatch(f"a union with {len(branches)} branches has no branch {index}")
-        return branches[index](data, position, effort)
-
-    return read
-
-
-def _record(fields: list[tuple[str, Read]]) -> Read:
-    def read(data: bytes, position: int, effort: Effort) -> int:
-        effort.spend(1 + len(fields) // 4)
-        name = ""
-        try:
-            for name, read_field in fields:  # noqa: B007 - it is named below
-                position = read_field(data, position, effort)
-        except AvroMismatch as error:
-            error.field_path.append(name)
-            raise
-        return position
-
-    return read
-
-
-def _blocks(read_item: Read, *, has_keys: bool, is_empty: bool) -> Read:
-    """Return a reader for an array, or for a map if `has_keys`. `is_empty` says that the items take no bytes."""
-
-    def read(data: bytes, position: int, effort: Effort) -> int:
-        while True:
-            effort.spend(1)
-            count, position = _number(data, position)
-            if count == 0:
-                return position
-            if count < 0:
-                count = -count
-                position = _long(data, position, effort)
-            if is_empty and not has_keys:
-                effort.pass_over(count)
-                continue
-            if count > len(data) - position:
-                raise IndexError(count)
-            effort.spend(count // 4)
-            for _ in range(count):
-                if has_keys:
-                    position = _string(data, position, effort)
-                position = read_item(data, position, effort)
-
-    return read

@@ -5,7 +5,7 @@ from functools import cached_property
 
 from ..parsed import Effort, Incompatibility, Named, ParsedSchema
 from ..tagging import TaggedElement, Tags
-from .decoding import AvroMismatch, Read, reader_of
+from .decoding import DataCheck
 from .newness import check_new
 from .parsing import parse
 from .resolution import incompatibilities
@@ -78,15 +78,10 @@ class AvroSchema:
         if self._type.kind == "bytes":
             return None  # Confluent's serializers write them without their length
         try:
-            end = self._read(data, 0, effort)
-        except AvroMismatch as error:
-            return str(error)
-        except IndexError:
-            return "the data end too early"
+            return self._data_check.mismatch(data, effort)
         except RecursionError:
             return "there are too many records within each other"
-        return None if end == len(data) else f"{len(data) - end} bytes follow the data"
 
     @cached_property
-    def _read(self) -> Read:
-        return reader_of(self._type)
+    def _data_check(self) -> DataCheck:
+        return DataCheck(self._type)

@@ -3,10 +3,9 @@
 from collections.abc import Container, Iterable, Mapping
 
 from quorumlog.partitions.checks.topic_rules import RECORD_ERRORS_MAX
-from quorumlog.wire.batches import COMPRESSION_MASK, HEADER_SIZE, LENGTH_OVERHEAD, BatchHeader, Buffer
+from quorumlog.wire.batches import BatchHeader, Buffer
 from quorumlog.wire.produce import RecordError
-from quorumlog.wire.records.compression import decompress
-from quorumlog.wire.records.record import iterate_records, keys_and_values
+from quorumlog.wire.records.record import payload_of, walk_records, walk_with_headers
 
 from ..errors import RegistryError
 from ..parsed import Effort, TooMuchWork
@@ -81,9 +80,9 @@ class BatchValidation:
             if index in self._exempt:
                 continue
             reason = None
-            if value is not None and value_data is not None:
+            if value is not None and value.is_checked and value_data is not None:
                 reason = value.objection(value_data, headers)
-            if reason is None and key is not None and key_data is not None:
+            if reason is None and key is not None and key.is_checked and key_data is not None:
                 reason = key.objection(key_data, headers)
             if reason is not None:
                 self.errors.append(RecordError(self.index, reason))
@@ -92,18 +91,15 @@ class BatchValidation:
 
     def _records(self, effort: Effort) -> Iterable[Parts]:
         """Return the key, value and headers of each record. Headers are parsed only if some of them may name a schema."""
-        header = self._header
-        payload = memoryview(self._batch)[HEADER_SIZE : header.size]
-        data = bytes(decompress(header.compression, payload, bytes_max=self._bytes_max))
-        batch = bytes(HEADER_SIZE) + data
-        plain = header._replace(attributes=header.attributes & ~COMPRESSION_MASK, batch_length=len(batch) - LENGTH_OVERHEAD)
-        if PART_OF_HEADERS in data:
-            effort.spend(UNITS_WITH_HEADERS * header.record_count)
-            records = iterate_records(batch, plain, decompressed_bytes_max=self._bytes_max)
-            return ((record.key, record.value, dict(record.headers)) for record in records)
-        pairs = keys_and_values(batch, plain, decompressed_bytes_max=self._bytes_max)
+        payload = payload_of(self._batch, self._header, self._bytes_max)
+        if PART_OF_HEADERS in payload:
+            effort.spend(UNITS_WITH_HEADERS * self._header.record_count)
+            return (
+                (record.key, record.value, {name.decode(errors="replace"): value for name, value, _ in headers})
+                for record, headers in walk_with_headers(payload, self._header)
+            )
         nothing: dict[str, bytes | None] = {}
-        return ((key, value, nothing) for key, value in pairs)
+        return ((record.key, record.value, nothing) for record in walk_records(payload, self._header))
 
     # --- for `_Part`. Facts that were cached before the batch arrived can be stale, so they never cause a record to be refused
 
@@ -148,6 +144,7 @@ class _Part:
         self._may_parse = may_parse
         self._accepted: dict[bytes, Fact] = {}  # by the first five bytes, if these alone show that the schema is allowed
         self._header = HEADERS[rules.part]
+        self.is_checked = True  # until an optional subject turns out to have no schemas
 
     def objection(self, data: bytes, headers: Mapping[str, bytes | None]) -> str | None:
         """Return why a key or value is refused; None if it is valid, or if facts are still missing."""
@@ -156,6 +153,7 @@ class _Part:
         if fact is not None:
             reason = self._mismatch(fact, data, ID_END, FIRST) if self._rules.decodes else None
         elif self._rules.is_optional and not self._examination.has_schemas(self._rules.subject):
+            self.is_checked = False
             return None
         else:
             reason = self._look_up_and_check(data, named_by)

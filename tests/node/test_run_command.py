@@ -82,3 +82,10 @@ def test_an_installation_without_bytecode_gets_the_command_that_compiles_it(tmp_
     monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path))
     process._warn_without_bytecode()
     assert "-m compileall" in caplog.text
+
+
+@pytest.mark.parametrize("is_compiled", [True, False])
+def test_a_node_says_if_it_lacks_the_compiled_modules(monkeypatch, caplog, is_compiled):
+    monkeypatch.setattr(process, "is_compiled", lambda: is_compiled)
+    process._warn_without_build()
+    assert ("C compiler" in caplog.text) is not is_compiled

@@ -4,6 +4,7 @@ It installs the working tree into an empty environment, with each dependency of 
 allowed version. There it runs the README's test, and lowest_trial.py.
 """
 
+import os
 import shutil
 import subprocess
 import sys
@@ -37,15 +38,16 @@ def main() -> int:
         directory = Path(name)
         for folder in [ROOT / "deploy", *(marker.parent for marker in ROOT.glob("*/py.typed"))]:
             shutil.copytree(folder, directory / "source" / folder.name, ignore=shutil.ignore_patterns("__pycache__"))
-        for file in ("pyproject.toml", "README.md", "LICENSE"):
+        for file in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
             shutil.copy(ROOT / file, directory / "source")
         (directory / "lowest.txt").write_text("\n".join(lowest_versions()))
         (directory / "test_readme.py").write_text(*[block for block in blocks("README.md", "python") if "(quorumlog)" in block])
         shutil.copy(Path(__file__).with_name("lowest_trial.py"), directory / "test_trial.py")
         install = ["uv", "pip", "install", "--python", "venv"] if shutil.which("uv") else ["venv/bin/pip", "install"]
+        without_compiler = os.environ | {"CC": "false"}  # no other job installs the package in that way
 
         def run(*command: str) -> int:
-            return subprocess.run(command, cwd=directory, check=False, timeout=TIMEOUT_S).returncode
+            return subprocess.run(command, cwd=directory, env=without_compiler, check=False, timeout=TIMEOUT_S).returncode
 
         def run_tests(selection: str) -> int:
             return run(

@@ -12,11 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from quorumlog.compiled import MODULES, build_name
+
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = sorted(marker.parent.name for marker in ROOT.glob("*/py.typed"))
 SHIPPED = ("*.py", "*.pyi", "*.proto", "*.txt", "py.typed", "OPTIONS-*")
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]  # the first test compiles
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +27,7 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[zipfile.ZipFile]
     source, target = tmp_path_factory.mktemp("source"), tmp_path_factory.mktemp("wheel")
     for package in [*PACKAGES, "deploy"]:
         shutil.copytree(ROOT / package, source / package, ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source / name)
     build = [
         sys.executable,
@@ -39,7 +41,7 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Iterator[zipfile.ZipFile]
         str(target),
         ".",
     ]
-    subprocess.run(build, cwd=source, check=True, timeout=100)
+    subprocess.run(build, cwd=source, check=True, timeout=300)
     [path] = target.glob("*.whl")
     with zipfile.ZipFile(path) as opened:
         yield opened
@@ -65,8 +67,15 @@ def test_every_source_file_is_shipped(wheel: zipfile.ZipFile) -> None:
     sources = {path for package in PACKAGES for pattern in SHIPPED for path in (ROOT / package).rglob(pattern)}
     sources |= {path for path in (ROOT / "web/console/static").rglob("*") if path.is_file()}
     expected = {installed_name(path) for path in sources}
-    shipped = {name for name in wheel.namelist() if name.startswith("quorumlog/")}
+    shipped = {name for name in wheel.namelist() if name.startswith("quorumlog/") and "/compiled/build." not in name}
     assert shipped == expected
+
+
+@pytest.mark.needs("cc")
+def test_the_wheel_has_the_build_and_fits_any_platform(wheel: zipfile.ZipFile) -> None:
+    libraries = {Path(name).name.partition(".")[0] for name in wheel.namelist() if f"/compiled/{build_name()}/" in name}
+    assert libraries == {"all__mypyc", *MODULES}
+    assert wheel.filename.endswith("-py3-none-any.whl")
 
 
 def test_type_markers_and_generated_code_are_shipped(wheel: zipfile.ZipFile) -> None:

@@ -58,10 +58,7 @@ def test_a_future_record_is_refused_despite_a_valid_header(compression: Compress
 
 
 def test_times_within_a_large_batch_may_be_in_any_order() -> None:
-    """A large batch is stored with the right maximum timestamp even if its newest record is in the middle.
-
-    The header is trusted if it is close to the sampled records. Otherwise all records are read.
-    """
+    """A large batch is stored with the right maximum timestamp even if its newest record is in the middle."""
     near, far = NOW - 1000, NOW - 30 * DAY_MS
     for start in (near, far):
         batch = batch_at(*[start] * 100, NOW, *[start] * 100)
@@ -83,10 +80,20 @@ def test_a_topic_can_skip_the_validation_of_compressed_records() -> None:
     assert refusal_of(garbage) is ErrorCode.invalid_record
 
 
-def test_a_topic_can_require_the_validation_of_every_record() -> None:
-    """A malformed record in the middle of a large batch passes by default, but is refused with validation `all`."""
+@pytest.mark.parametrize("validation", ["all", "sample", "uncompressed"])
+def test_a_malformed_record_in_the_middle_of_a_large_batch_is_refused(validation: str) -> None:
     batch = bytearray(build_batch([Record(offset=i, timestamp=NOW, value=b"v" * 20) for i in range(200)]))
     batch[batch.index(b"v" * 20, len(batch) // 2) - 1] = 0xFF  # the length of a value
     damaged = changed(bytes(batch))
-    assert stored(damaged).record_count == 200
-    assert refusal_of(damaged, replace(DEFAULT, quorumlog_record_validation="all")) is ErrorCode.invalid_record
+    assert refusal_of(damaged) is refusal_of(damaged, replace(DEFAULT, quorumlog_record_validation=validation))
+    assert refusal_of(damaged) is ErrorCode.invalid_record
+
+
+def test_a_future_record_in_the_middle_of_a_large_batch_is_refused() -> None:
+    batch = changed(batch_at(*[NOW] * 100, NOW + DAY_MS, *[NOW] * 100), max_timestamp=NOW)
+    assert refusal_of(batch) is ErrorCode.invalid_timestamp
+
+
+def test_a_timestamp_beyond_64_bits_is_refused_even_without_a_limit() -> None:
+    batch = changed(batch_at(0, 5), base_timestamp=2**63 - 1)
+    assert refusal_of(batch, replace(DEFAULT, message_timestamp_after_max_ms=2**63 - 1)) is ErrorCode.invalid_timestamp

@@ -79,7 +79,7 @@ def test_lz4_with_dependent_blocks_is_refused() -> None:
     assert refused(append, partition, dependent) is ErrorCode.invalid_record
 
 
-@pytest.mark.parametrize("validation", ["uncompressed", "sample"])
+@pytest.mark.parametrize("validation", ["uncompressed", "all"])
 def test_lz4_without_its_end_mark_is_refused(validation: str) -> None:
     """An LZ4 frame without its end mark is refused, even if the leader does not decompress the batch."""
     partition = Host(config=replace(TINY, quorumlog_record_validation=validation)).leader()

@@ -7,13 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumlog.metadata.configs.topic import TopicConfig
-from quorumlog.partitions.checks.topic_rules import COMPRESSIONS, RecordsRefused, recompressed
+from quorumlog.partitions.checks import inspection
+from quorumlog.partitions.checks.topic_rules import COMPRESSIONS, RecordsRefused
 from quorumlog.partitions.log.rolling import roll_after_ms, segment_bytes_max
 from quorumlog.partitions.log.segment import Segment
 from quorumlog.wire.batches import HEADER_SIZE, check_crc, read_header
 from quorumlog.wire.errors import ClusterError, ErrorCode
 from quorumlog.wire.ids import TopicPartition
-from quorumlog.wire.records import walks as record_walks
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch, iterate_records, with_crc
 from tests.partitions.appending import inspect_and_append, inspected
@@ -64,15 +64,11 @@ def test_records_that_cannot_be_read_are_refused() -> None:
 
 
 def test_the_records_that_are_looked_at_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A topic that validates every record refuses a batch with too many records, and other topics accept it.
-
-    A megabyte of zstd can hold millions of records.
-    """
-    monkeypatch.setattr(record_walks, "RECORDS_MAX", 100)
+    """A megabyte of zstd can hold millions of records."""
+    monkeypatch.setattr(inspection, "RECORDS_MAX", 100)
     batch = build_batch([Record(offset=i, timestamp=NOW, key=b"k") for i in range(101)], compression=Compression.ZSTD)
     with pytest.raises(ClusterError, match="at most 100"):
-        checked(batch, TopicConfig(cleanup_policy="compact"))
-    checked(batch, TopicConfig())
+        checked(batch, TopicConfig())
 
 
 # --- timestamps
@@ -104,7 +100,7 @@ def test_batches_are_stored_in_the_topics_compression(values: list[bytes], came:
     records = [Record(offset=i, timestamp=NOW + i, key=b"k", value=value) for i, value in enumerate(values)]
     batch = build_batch(records, compression=came, producer_id=7, producer_epoch=1, base_sequence=3)
     config = TopicConfig(compression_type=wanted)
-    stored, header = recompressed(TP, batch, read_header(batch), config, decompressed_bytes_max=BYTES_MAX)
+    stored, header = inspected(TP, batch, read_header(batch), config, wall_ms=NOW, decompressed_bytes_max=BYTES_MAX)
     assert header == read_header(stored) and header.compression == COMPRESSIONS[wanted]
     check_crc(stored, header)
     assert list(iterate_records(stored, header, decompressed_bytes_max=BYTES_MAX)) == records
@@ -120,7 +116,7 @@ def test_recompression_uses_the_level_of_the_topic() -> None:
         stored = []
         for level in (least, most):
             config = TopicConfig(**{"compression_type": name, f"compression_{name}_level": level})  # type: ignore[arg-type]
-            data, header = recompressed(TP, batch, read_header(batch), config, decompressed_bytes_max=BYTES_MAX)
+            data, header = inspected(TP, batch, read_header(batch), config, wall_ms=NOW, decompressed_bytes_max=BYTES_MAX)
             assert [one.value for one in iterate_records(data, header, decompressed_bytes_max=BYTES_MAX)] == [value]
             stored.append(data)
         assert stored[0] != stored[1]
@@ -131,7 +127,7 @@ def test_a_batch_that_grows_over_the_limit_is_refused() -> None:
     batch = build_batch([Record(value=bytes(10_000))], compression=Compression.ZSTD)
     config = TopicConfig(compression_type="uncompressed", max_message_bytes=1_000)
     with pytest.raises(ClusterError) as refused:
-        recompressed(TP, batch, read_header(batch), config, decompressed_bytes_max=BYTES_MAX)
+        inspected(TP, batch, read_header(batch), config, wall_ms=NOW, decompressed_bytes_max=BYTES_MAX)
     assert refused.value.code is ErrorCode.message_too_large
 
 

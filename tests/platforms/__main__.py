@@ -109,7 +109,7 @@ def source(directory):
     """Copy the sources into `directory` so that a build leaves the working tree clean, and return the copy's path."""
     for folder in [ROOT / "deploy", *(marker.parent for marker in ROOT.glob("*/py.typed"))]:
         shutil.copytree(folder, directory / "source" / folder.name, ignore=shutil.ignore_patterns("__pycache__"))
-    for file in ("pyproject.toml", "README.md", "LICENSE"):
+    for file in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / file, directory / "source")
     return directory / "source"
 

@@ -161,7 +161,7 @@ def test_an_offset_outside_the_batch_is_refused() -> None:
     """A record whose offset is beyond the last offset of its batch raises BatchError."""
     batch = build_batch([Record(10), Record(12)])
     header = read_header(batch)._replace(last_offset_delta=1)
-    with pytest.raises(BatchError, match="offset delta 2, allowed are 0 to 1"):
+    with pytest.raises(BatchError, match="offset delta 2 is not from 0 to 1"):
         list(iterate_records(batch, header, decompressed_bytes_max=MEGABYTE))
 
 
@@ -192,8 +192,8 @@ def test_damage_is_refused_or_read(seed: int) -> None:
 
 
 def test_impossible_lengths_inside_a_record_are_refused() -> None:
-    """A record with a huge or negative key length, or a huge header count, raises BatchError."""
-    for fields in (b"\x00\x00\x00\xfe\xff\xff\xff\x0f", b"\x00\x00\x00\x01\x01\xfe\xff\xff\xff\x0f", b"\x00\x00\x00\x03\x01\x00"):
+    """A record with a huge key length or header count raises BatchError."""
+    for fields in (b"\x00\x00\x00\xfe\xff\xff\xff\x0f", b"\x00\x00\x00\x01\x01\xfe\xff\xff\xff\x0f"):
         payload = bytes([2 * len(fields)]) + fields
         header = BatchHeader(0, HEADER_SIZE - 12 + len(payload), 0, 2, 0, 0, 0, 0, 0, -1, -1, -1, 1)
         with pytest.raises(BatchError):

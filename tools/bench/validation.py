@@ -10,7 +10,7 @@ from quorumlog.wire.records.record import Record, build_batch
 from tests.partitions.appending import inspect_and_append
 from tests.partitions.stage import Host
 
-LEVELS = ("uncompressed", "sample", "all")
+LEVELS = ("uncompressed", "all")
 
 
 @click.command("validation")

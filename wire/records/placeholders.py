@@ -28,7 +28,7 @@ from quorumlog.wire.batches import (
 from quorumlog.wire.ids import Offset
 
 from .compression import decompress
-from .record import Record, build_batch, record_slices
+from .record import Record, build_batch, walk_records
 from .rewriting import with_header
 
 KEY = struct.pack(">hh", 0, 0x5300)
@@ -120,7 +120,7 @@ class Placeholders:
         self._records_left -= header.record_count
         data = bytes(decompress(header.compression, payload, bytes_max=self._bytes_left))
         self._bytes_left -= len(data)
-        return Offset(header.base_offset + max(delta for delta, *_ in record_slices(data, header)))
+        return Offset(header.base_offset + max(record.offset_delta for record in walk_records(data, header)))
 
 
 def _placeholder(last: BatchHeader) -> bytes:

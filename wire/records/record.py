@@ -1,10 +1,6 @@
 """Reads and writes the single records inside a batch. Ordinary appends and fetches do not build `Record` objects.
 
-    record   length varint, attributes int8 (unused), timestamp delta varlong, offset delta varint,
-             key length varint (-1 null), key, value length varint (-1 null), value, header count varint,
-             [key length varint, key UTF-8, value length varint (-1 null), value]
-
-All varints are zigzag. Source: Kafka protocol guide, "Record"; KIP-82 for headers.
+`compiled/walk.py` has the format, and the parser.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -12,7 +8,9 @@ from dataclasses import dataclass
 
 from crc32c import crc32c
 
+from quorumlog.compiled.walk import RawHeader, RawRecord, Walk
 from quorumlog.wire.batches import (
+    COMPRESSION_MASK,
     CONTROL,
     CRC_START,
     HEADER,
@@ -27,14 +25,14 @@ from quorumlog.wire.batches import (
     BatchHeader,
     Buffer,
 )
-from quorumlog.wire.cursor import Cursor, DecodeError
 from quorumlog.wire.encoding import unsigned_varint
 from quorumlog.wire.records.compression import Compression, compress, decompress
 
 from ..ids import LeaderEpoch, ProducerEpoch
 
-RECORD_BYTES_MIN = 7
-HEADER_BYTES_MIN = 2
+RECORD_BYTES_MIN = 7  # length, attributes, two deltas, key length, value length, header count: a byte each
+RECORDS_MAX = 500_000  # that are checked in one batch: a megabyte of zstd can hold millions
+HEADERS_MAX = 500_000  # that are listed for one batch: a header can take only two bytes, and almost none if it is compressed
 NULL = b"\x01"  # -1 as a zigzag varint
 
 Header = tuple[str, bytes | None]
@@ -50,154 +48,85 @@ class Record:
     headers: tuple[Header, ...] = ()
 
 
+def payload_of(batch: Buffer, header: BatchHeader, bytes_max: int) -> bytes:
+    """Return the decompressed records of the batch at the start of `batch`, whose parsed header is `header`.
+
+    Raises BatchError if the batch is truncated, or they are damaged or exceed `bytes_max`. The checksum is not verified.
+    """
+    size = header.batch_length + LENGTH_OVERHEAD
+    if size > len(batch):
+        raise BatchError(f"truncated batch of {size} bytes, but only {len(batch)} are there")
+    return bytes(decompress(header.attributes & COMPRESSION_MASK, memoryview(batch)[HEADER_SIZE:size], bytes_max=bytes_max))
+
+
+def walk_records(payload: bytes, header: BatchHeader) -> Walk:
+    """Iterate over the records in a batch's decompressed payload, without decoding them. That raises BatchError at damage."""
+    return Walk(payload, header.record_count, header.last_offset_delta)
+
+
+def walk_with_headers(payload: bytes, header: BatchHeader) -> Iterator[tuple[RawRecord, list[RawHeader]]]:
+    """Yield each record in a batch's decompressed payload, with its headers.
+
+    Raises BatchError unless the records are valid, their offsets rise, and they have at most HEADERS_MAX headers together.
+    """
+    headers_left = HEADERS_MAX
+    previous_delta = -1
+    for record in walk_records(payload, header):
+        headers_left -= record.header_count
+        if headers_left < 0:
+            raise BatchError(f"the batch at offset {header.base_offset} has more than {HEADERS_MAX} headers")
+        if record.offset_delta <= previous_delta:
+            raise BatchError(f"the offsets in the batch at offset {header.base_offset} do not rise")
+        previous_delta = record.offset_delta
+        yield record, record.headers()
+
+
 def iterate_records(batch: Buffer, header: BatchHeader, *, decompressed_bytes_max: int) -> Iterator[Record]:
     """Decompress and yield the records of the batch at the start of `batch`, whose parsed header is `header`.
 
     The checksum is not verified, because that was done when the batch was appended. Raises BatchError, possibly after some
     records, if their number differs from the header's, one is damaged, or they decompress to more than `decompressed_bytes_max`.
     """
-    if header.size > len(batch):
-        raise BatchError(f"truncated batch of {header.size} bytes, but only {len(batch)} are there")
-    payload = memoryview(batch)[HEADER_SIZE : header.size]
-    records = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-    cursor = Cursor(records)
+    return records_at(batch, header, None, decompressed_bytes_max=decompressed_bytes_max)
+
+
+def records_at(
+    batch: Buffer, header: BatchHeader, offsets: Container[int] | None, *, decompressed_bytes_max: int
+) -> Iterator[Record]:
+    """Yield those records of the batch that have one of these offsets, or all. The others are skipped cheaply."""
+    payload = payload_of(batch, header, decompressed_bytes_max)
     try:
-        if not header.record_count >= 0:
-            raise DecodeError(f"record count {header.record_count} is negative")
-        for _ in range(cursor.claim(header.record_count, RECORD_BYTES_MIN, "records")):
-            yield _read_record(cursor, header)
-        cursor.finish()
-    except DecodeError as error:
+        for record in walk_records(payload, header):
+            offset = header.base_offset + record.offset_delta
+            if offsets is None or offset in offsets:
+                # Brokers never decode the names of headers, so some may be no UTF-8. They survive reading and writing.
+                headers = tuple([(name.decode("utf-8", "surrogateescape"), value) for name, value, _ in record.headers()])
+                yield Record(offset, timestamp_of(record, header), record.key, record.value, headers)
+    except BatchError as error:
         raise BatchError(f"batch at offset {header.base_offset}: {error}") from None
-
-
-def records_at(batch: Buffer, header: BatchHeader, offsets: Container[int], *, decompressed_bytes_max: int) -> Iterator[Record]:
-    """Yield only those records of the batch that have one of these offsets. The others are skipped cheaply."""
-    payload = memoryview(batch)[HEADER_SIZE : header.size]
-    data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-    for delta, _, _, start, _ in record_slices(data, header):
-        if header.base_offset + delta in offsets:
-            try:
-                yield _read_record(Cursor(data, start), header)
-            except DecodeError as error:
-                raise BatchError(f"batch at offset {header.base_offset}: {error}") from None
 
 
 def keys_and_values(
     batch: Buffer, header: BatchHeader, *, decompressed_bytes_max: int
 ) -> Iterator[tuple[bytes | None, bytes | None]]:
-    """Yield the key and the value of each record in the batch. Raises BatchError.
-
-    That is all that the replay of a log needs, and takes a quarter of the time of `iterate_records`.
-    """
-    payload = memoryview(batch)[HEADER_SIZE : header.size]
-    data = bytes(decompress(header.compression, payload, bytes_max=decompressed_bytes_max))
-    position = 0
-    problem = f"batch at offset {header.base_offset} is damaged behind byte"
+    """Yield the key and the value of each record in the batch, which is all that the replay of a log needs. Raises BatchError."""
+    payload = payload_of(batch, header, decompressed_bytes_max)
     try:
-        for _ in range(header.record_count):
-            length, position = varint(data, position)
-            end = position + length
-            position += 1  # attributes
-            while data[position] > 0x7F:  # timestamp
-                position += 1
-            position += 1
-            while data[position] > 0x7F:  # offset
-                position += 1
-            size, position = varint(data, position + 1)
-            key = data[position : position + size] if size >= 0 else None
-            size, position = varint(data, position + size if size >= 0 else position)
-            value = data[position : position + size] if size >= 0 else None
-            if size >= 0:
-                position += size
-            if not position < end <= len(data) or (data[position] == 0) != (position + 1 == end):
-                raise BatchError(f"{problem} {position}")
-            yield key, value
-            position = end
-    except IndexError:
-        raise BatchError(f"{problem} {position}") from None
-    if position != len(data):
-        raise BatchError(f"{len(data) - position} bytes follow the {header.record_count} records at offset {header.base_offset}")
+        for record in walk_records(payload, header):
+            yield record.key, record.value
+    except BatchError as error:
+        raise BatchError(f"batch at offset {header.base_offset}: {error}") from None
 
 
-Slice = tuple[int, bytes | None, bool, int, int]
-"""One record in a decompressed payload: offset delta, key, whether it has a value, start position, end position."""
+def timestamp_of(record: RawRecord, header: BatchHeader) -> int:
+    """Return the timestamp that a consumer sees for a record of the batch with this header."""
+    return header.max_timestamp if header.attributes & LOG_APPEND_TIME else header.base_timestamp + record.timestamp_delta
 
 
-def record_slices(data: bytes, header: BatchHeader) -> Iterator[Slice]:
-    """Yield the position of each record in the decompressed payload, with the fields that compaction needs.
-
-    One-byte varints, the usual case, are decoded inline, because a call would cost more than all the rest. Raises BatchError.
-    """
-    position = 0
-    problem = f"batch at offset {header.base_offset} is damaged behind byte"
-    last_offset_delta = header.last_offset_delta
-    try:
-        for _ in range(header.record_count):
-            start = position
-            length = data[position]
-            if length > 0x7F:
-                length, position = varint(data, position)
-            else:
-                length, position = (length >> 1) ^ -(length & 1), position + 1
-            end = position + length
-            position += 1  # attributes
-            while data[position] > 0x7F:  # timestamp
-                position += 1
-            delta = data[position + 1]
-            if delta > 0x7F:
-                delta, position = varint(data, position + 1)
-            else:
-                delta, position = (delta >> 1) ^ -(delta & 1), position + 2
-            size = data[position]
-            if size > 0x7F:
-                size, position = varint(data, position)
-            else:
-                size, position = (size >> 1) ^ -(size & 1), position + 1
-            key = None
-            if size >= 0:
-                key = data[position : position + size]
-                position += size
-            has_value = not data[position] & 1  # a negative length is odd
-            if not start < position < end <= len(data) or not 0 <= delta <= last_offset_delta:
-                raise BatchError(f"{problem} {start}")
-            yield delta, key, has_value, start, end
-            position = end
-    except IndexError:
-        raise BatchError(f"{problem} {position}") from None
-    if position != len(data):
-        raise BatchError(f"{len(data) - position} bytes follow the {header.record_count} records at offset {header.base_offset}")
-
-
-def timestamp_delta(data: bytes, start: int) -> tuple[int, int, int]:
-    """Return the timestamp delta of the record at `start`, and the positions at which that field begins and ends."""
-    _, position = varint(data, start)
-    delta, end = varint(data, position + 1)
-    return delta, position + 1, end
-
-
-def with_timestamp_delta(data: bytes, start: int, end: int, delta: int) -> bytes:
-    """Return the bytes of the record at `data[start:end]`, with its timestamp delta replaced by `delta`."""
-    _, field_start, field_end = timestamp_delta(data, start)
-    fields = data[field_start - 1 : field_start] + signed_varint(delta) + data[field_end:end]
+def with_deltas(record: RawRecord, *, timestamp_delta: int, offset_delta: int) -> bytes:
+    """Encode a record again, with other deltas."""
+    fields = b"%c%b%b%b" % (record.attributes, signed_varint(timestamp_delta), signed_varint(offset_delta), record.body)
     return signed_varint(len(fields)) + fields
-
-
-def varint(data: Buffer, position: int) -> tuple[int, int]:
-    """Decode the zigzag varint at `position`, and return its value and the position after it.
-
-    Raises IndexError if it is truncated, or longer than nine bytes.
-    """
-    value = data[position]
-    position += 1
-    shift = 7
-    while value >> shift:
-        value += (data[position] - 1) << shift  # minus the previous byte's continuation bit
-        position += 1
-        shift += 7
-        if shift > 63:  # without a limit, each byte of a hostile varint would cost more than the one before
-            raise IndexError(position)
-    return (value >> 1) ^ -(value & 1), position
 
 
 def build_batch(
@@ -245,56 +174,6 @@ def with_crc(batch: bytes) -> bytes:
     return HEADER.pack(*header._replace(crc=crc32c(memoryview(batch)[CRC_START:]))) + batch[HEADER_SIZE:]
 
 
-def _read_record(cursor: Cursor, header: BatchHeader) -> Record:
-    length = cursor.signed_varint("record length")
-    if length < 0:
-        raise DecodeError(f"record length {length} is negative")
-    batch_end = cursor.end
-    start = cursor.take(length, "record")
-    cursor.position, cursor.end = start, start + length
-    record = _read_fields(cursor, header)
-    cursor.finish()
-    cursor.end = batch_end
-    return record
-
-
-def _read_fields(cursor: Cursor, header: BatchHeader) -> Record:
-    cursor.int8("record attributes")
-    timestamp = header.base_timestamp + cursor.signed_varlong("timestamp delta")
-    offset_delta = cursor.signed_varint("offset delta")
-    if not 0 <= offset_delta <= header.last_offset_delta:
-        raise DecodeError(f"invalid offset delta {offset_delta}, allowed are 0 to {header.last_offset_delta}")
-    return Record(
-        offset=header.base_offset + offset_delta,
-        timestamp=header.max_timestamp if header.is_log_append_time else timestamp,
-        key=_read_bytes(cursor, "key"),
-        value=_read_bytes(cursor, "value"),
-        headers=tuple([_read_header(cursor) for _ in range(_read_header_count(cursor))]),
-    )
-
-
-def _read_header_count(cursor: Cursor) -> int:
-    count = cursor.signed_varint("header count")
-    if count < 0:
-        raise DecodeError(f"header count {count} is negative")
-    return cursor.claim(count, HEADER_BYTES_MIN, "headers")
-
-
-def _read_header(cursor: Cursor) -> Header:
-    key = _read_bytes(cursor, "header key")
-    if key is None:
-        raise DecodeError("header key is null, which it may not be")
-    # Brokers never read header keys, so there may be some that are no UTF-8: they survive reading and writing.
-    return key.decode("utf-8", "surrogateescape"), _read_bytes(cursor, "header value")
-
-
-def _read_bytes(cursor: Cursor, name: str) -> bytes | None:
-    length = cursor.signed_varint(name)
-    if length < -1:
-        raise DecodeError(f"{name} has the invalid length {length}")
-    return None if length < 0 else cursor.blob(length, name)
-
-
 def _encode_record(record: Record, first: Record) -> bytes:
     """Encode a record, with its offset and timestamp relative to those of the batch's first record."""
     pieces = [
@@ -320,18 +199,20 @@ def signed_varint(value: int) -> bytes:
 
 
 __all__ = [
+    "RECORDS_MAX",
+    "RECORD_BYTES_MIN",
     "Compression",
     "Header",
     "Record",
-    "Slice",
     "build_batch",
     "iterate_records",
     "keys_and_values",
-    "record_slices",
+    "payload_of",
     "records_at",
     "signed_varint",
-    "timestamp_delta",
-    "varint",
+    "timestamp_of",
+    "walk_records",
+    "walk_with_headers",
     "with_crc",
-    "with_timestamp_delta",
+    "with_deltas",
 ]

@@ -1,9 +1,10 @@
 """Rebuilds batches with changed records. Offsets, sequences and all else that consumers and producers rely on are kept."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from crc32c import crc32c
 
+from quorumlog.compiled.walk import RawRecord, Reader
 from quorumlog.wire.batches import (
     COMPRESSION_MASK,
     CRC_START,
@@ -16,14 +17,23 @@ from quorumlog.wire.batches import (
     Buffer,
 )
 from quorumlog.wire.records.compression import Compression, compress
-from quorumlog.wire.records.record import signed_varint, timestamp_delta, varint, with_crc
+from quorumlog.wire.records.record import with_crc, with_deltas
 
 
-def newest_timestamp(header: BatchHeader, data: bytes, starts: Iterable[int]) -> int:
-    """Return the greatest timestamp of the records that begin at the positions `starts` in the decompressed `data`."""
+def newest_timestamp(header: BatchHeader, records: Sequence[RawRecord]) -> int:
+    """Return the greatest timestamp of these records of a batch."""
     if header.is_log_append_time:
         return header.max_timestamp
-    return header.base_timestamp + max(timestamp_delta(data, start)[0] for start in starts)
+    return header.base_timestamp + max([record.timestamp_delta for record in records])
+
+
+def with_only(
+    header: BatchHeader, kept: Sequence[RawRecord], *, compression: Compression | None = None, level: int | None = None
+) -> bytes:
+    """Rebuild a batch with only some of its records, at least one. Its range of offsets is unchanged."""
+    records = b"".join([record.encoded for record in kept])
+    newest = newest_timestamp(header, kept)
+    return rebuilt(header, records, record_count=len(kept), newest_timestamp=newest, compression=compression, level=level)
 
 
 def rebuilt(
@@ -65,15 +75,12 @@ def with_header(batch: Buffer, header: BatchHeader) -> bytes:
 
 def renumbered(data: bytes, record_count: int) -> bytes:
     """Return the encoded records with their offset deltas rewritten to 0, 1, 2 and so on. The records must be valid."""
-    pieces: list[bytes] = []
-    position = 0
+    reader = Reader(data, 0, len(data))
+    pieces = []
     for delta in range(record_count):
-        length, start = varint(data, position)
-        position = start + length
-        _, delta_start = varint(data, start + 1)
-        _, delta_end = varint(data, delta_start)
-        fields = data[start:delta_start] + signed_varint(delta) + data[delta_end:position]
-        pieces += (signed_varint(len(fields)), fields)
+        record = RawRecord(reader)
+        pieces.append(with_deltas(record, timestamp_delta=record.timestamp_delta, offset_delta=delta))
+        reader = Reader(data, record.end, len(data))
     return b"".join(pieces)
 
 

@@ -34,6 +34,7 @@ logger = logging.getLogger(__name__)
 
 OK = 200  # the HTTP status
 AT_ONCE_UNITS = 2_000  # of `Effort`: the work that may block the event loop
+AT_ONCE_RECORDS_MAX = 500  # more would probably use up those units, and be checked again in a thread
 UNITS_MAX = 3_000_000  # of `Effort`: the work that a thread may do for one batch
 AT_ONCE_BYTES_MAX = 1 << 20  # decompressed
 PART_BYTES_MAX = 1 << 20  # of a key or value; more if `max.message.bytes` is higher. Decoded data take up to 50 times as much
@@ -74,6 +75,8 @@ class SchemaChecks(WriteStep):
         """
         if batch.refusal is not None:
             return batch
+        if batch.header.record_count > AT_ONCE_RECORDS_MAX:
+            return None
         try:
             examination = self._examination(partition, batch, decompressed_bytes_max=AT_ONCE_BYTES_MAX)
             examination.run(Effort(AT_ONCE_UNITS), may_parse=False)

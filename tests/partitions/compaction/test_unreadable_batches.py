@@ -10,9 +10,10 @@ import pytest
 
 from quorumlog.metadata.configs.topic import TopicConfig
 from quorumlog.partitions.partition import Partition
-from quorumlog.wire.batches import HEADER_SIZE, LENGTH_OVERHEAD
+from quorumlog.wire.batches import HEADER_SIZE, LENGTH_OVERHEAD, read_header
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch
+from quorumlog.wire.records.rewriting import rebuilt
 from tests.partitions.appending import inspect_and_append, to_verify
 from tests.partitions.compaction.stage import COMPACT, close_segment, compact, headers, keyed, put
 from tests.partitions.stage import Host, changed, stored
@@ -28,10 +29,12 @@ def garbage(**producer: int) -> bytes:
 
 
 def partly_malformed_batch() -> bytes:
-    """Build a batch whose first record, with key `a`, is valid, but which has a malformed record later."""
+    """Build a gzip batch whose first record, with key `a`, is valid, but which has a malformed record later."""
     batch = bytearray(build_batch([Record(i, 1000, b"a" if not i else b"b", b"v" * 20) for i in range(200)]))
     batch[batch.rindex(b"v" * 20, 0, len(batch) // 2) - 3] = 0xFE  # the length of a key
-    return changed(bytes(batch))
+    return rebuilt(
+        read_header(batch), bytes(batch[HEADER_SIZE:]), record_count=200, newest_timestamp=1000, compression=Compression.GZIP
+    )
 
 
 def append(partition: Partition, batch: bytes) -> None:

@@ -4,12 +4,11 @@ from collections.abc import Container, Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumlog.partitions.dedup.content import hash_content
-from quorumlog.partitions.dedup.dedup import ID_MEMORY_BYTES
+from quorumlog.partitions.dedup.dedup import ID_MEMORY_BYTES, events_of
 from quorumlog.partitions.keys import Keys
 from quorumlog.partitions.partition import Partition
 from quorumlog.partitions.results import AppendResult
-from quorumlog.wire.batches import HEADER_SIZE, BatchHeader, iterate_headers
+from quorumlog.wire.batches import HEADER_SIZE, BatchHeader, iterate_headers, read_header
 from quorumlog.wire.records.compression import Compression
 from quorumlog.wire.records.record import Record, build_batch, iterate_records
 from tests.partitions.appending import inspect_and_append
@@ -36,7 +35,8 @@ def events(ids: Sequence[str | None], *, compression: Compression = Compression.
 
 def identity(event_id: bytes) -> bytes:
     """Return the hash by which a log remembers the record that `events` builds for an event id."""
-    return hash_content(events([event_id.decode()]), HEADER_SIZE)[0]
+    batch = events([event_id.decode()])
+    return events_of(batch[HEADER_SIZE:], read_header(batch)).ids[0]
 
 
 def idempotent(ids: Sequence[str | None], sequence: int, *, producer_id: int = 7) -> bytes:

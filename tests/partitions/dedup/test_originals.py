@@ -115,8 +115,8 @@ def with_ids_alone(*batches: bytes, room: int = 1_000_000) -> Partition:
 
     def hashes_of_ids(events: dedup.Events, pairs: list[tuple[bytes, int]], **_: bool) -> list[tuple[bytes, int]]:
         return [
-            (events.keyed[identity].id_hash if identity in events.keyed else hashed(record[1]), offset)
-            for (identity, offset), record in zip(pairs, events.marked, strict=True)
+            (events.keyed[identity].id_hash if identity in events.keyed else hashed(event_id), offset)
+            for (identity, offset), event_id in zip(pairs, events.event_ids, strict=True)
         ]
 
     host = host_with_room(room)

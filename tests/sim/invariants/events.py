@@ -2,8 +2,8 @@
 
 from quorumlog.partitions.dedup.content import hash_content, hash_key_and_value
 from quorumlog.partitions.dedup.event_ids import hashed, scoped
-from quorumlog.wire.batches import HEADER_SIZE
-from quorumlog.wire.records.record import Record, build_batch
+from quorumlog.wire.batches import HEADER_SIZE, read_header
+from quorumlog.wire.records.record import Record, build_batch, walk_records
 
 from .copies import ObservedReplica
 from .ledger import event_of
@@ -83,8 +83,9 @@ class EventsOnce(Invariant):
 
 def _hashes_of(record: Record, event: bytes) -> tuple[bytes, ...]:
     batch = build_batch([record])
+    (raw,) = walk_records(batch[HEADER_SIZE:], read_header(batch))
     event_id, _, scope = event.partition(b"@")
     if not scope:
-        return (hash_content(batch, HEADER_SIZE)[0],)
+        return (hash_content(raw, raw.headers())[0],)
     id_hash = scoped(hashed(event_id), scope)
-    return id_hash, hash_key_and_value(batch, HEADER_SIZE, id_hash)
+    return id_hash, hash_key_and_value(raw, id_hash)

@@ -83,7 +83,7 @@ DEDUP: tuple[Mutant, ...] = (
         name="compares-no-values",
         breaks="Events with the same id and different values are both stored.",
         needs="Two such events in one partition.",
-        edits=(edit("quorumlog.partitions.dedup.content:hash_content", ("data[key_at:headers_at]", "bytes()")),),
+        edits=(edit("quorumlog.partitions.dedup.content:hash_content", ("record.key_and_value", "bytes()")),),
         seeds=10,
         judge="dedup",
     ),

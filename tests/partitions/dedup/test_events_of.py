@@ -1,4 +1,4 @@
-"""Tests that the fast scan for event ids agrees with the full record parser, and handles corrupt batches."""
+"""Tests that the event ids of a batch are found, and that a corrupt batch is refused."""
 
 import contextlib
 
@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorumlog.partitions.dedup.dedup import events_of
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, read_header
 from quorumlog.wire.encoding import unsigned_varint
-from quorumlog.wire.records.record import Header, Record, build_batch, iterate_records
-from quorumlog.wire.records.walks import HEADERS_MAX, records_with_event_ids
+from quorumlog.wire.records.record import HEADERS_MAX, Header, Record, build_batch, iterate_records, walk_with_headers
 
 NAMES = st.sampled_from(["event-id", "event-id", "event-ie", "id", "", "x" * 70])
 VALUES = st.none() | st.binary(max_size=3) | st.binary(min_size=64, max_size=70)
@@ -31,15 +31,13 @@ def expected_event_id(record: Record) -> bytes | None:
 
 @settings(max_examples=100)
 @given(CONTENTS, st.sampled_from([1, 100]))
-def test_the_scan_finds_the_same_event_ids_as_the_full_parser(contents: Contents, step: int) -> None:
+def test_the_last_header_has_the_event_id(contents: Contents, step: int) -> None:
     batch = built(contents, step)
     header, data = read_header(batch), batch[HEADER_SIZE:]
-    marked = records_with_event_ids(data, header)
-    careful = list(iterate_records(batch, header, decompressed_bytes_max=1 << 20))
-    assert [(delta, event_id or None) for delta, event_id, _, _ in marked] == [
-        (one.offset, expected_event_id(one)) for one in careful
-    ]
-    assert b"".join(data[start:end] for _, _, start, end in marked) == data
+    events = events_of(data, header)
+    found = [(record.offset_delta, event_id) for record, event_id in zip(events.records, events.event_ids, strict=True)]
+    expected = [(one.offset, expected_event_id(one)) for one in iterate_records(batch, header, decompressed_bytes_max=1 << 20)]
+    assert found == (expected if b"event-id" in data else [])
 
 
 @settings(max_examples=100)
@@ -51,7 +49,7 @@ def test_damage_is_found_or_changes_nothing_but_content(contents: Contents, data
     batch[at] = data.draw(st.integers(0, 255))
     header = read_header(batch)
     with contextlib.suppress(BatchError):
-        deltas = [delta for delta, _, _, _ in records_with_event_ids(bytes(batch[HEADER_SIZE:]), header)]
+        deltas = [record.offset_delta for record, _ in walk_with_headers(bytes(batch[HEADER_SIZE:]), header)]
         assert len(deltas) == len(contents)
         assert deltas == sorted(set(deltas))
         assert deltas[-1] <= header.last_offset_delta
@@ -65,11 +63,20 @@ def test_an_excessive_header_count_is_refused() -> None:
         data = unsigned_varint(len(fields) << 1) + fields
         header = read_header(built([(None, None, (), 0)]))
         with pytest.raises(BatchError, match="headers"):
-            records_with_event_ids(data, header)
+            list(walk_with_headers(data, header))
 
 
 @pytest.mark.parametrize("count", [0, 1, 3])
 def test_there_must_be_as_many_records_as_the_header_says(count: int) -> None:
     batch = built([(b"k", b"v", (("event-id", b"1"),), 0), (b"k", None, (), 0)])
     with pytest.raises(BatchError):
-        records_with_event_ids(batch[HEADER_SIZE:], read_header(batch)._replace(record_count=count))
+        events_of(batch[HEADER_SIZE:], read_header(batch)._replace(record_count=count))
+
+
+def test_the_stored_hashes_never_change() -> None:
+    headers = (("z", b"1"), ("event-id", b"7"), ("traceparent", b"t"), ("a", None), ("z", b"0"))
+    batch = built([(b"k", None, headers, 0), (None, b"v", (*headers, ("quorumlog-event-scope", b"s")), 0)])
+    assert [identity.hex() for identity in events_of(batch[HEADER_SIZE:], read_header(batch)).ids] == [
+        "d9486cc4b57d0cf34f787e3161f1390b",
+        "f83d3e41cfeb959c07ef5a415d78a50f",
+    ]

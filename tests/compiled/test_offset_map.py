@@ -4,13 +4,15 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from quorumlog.partitions.compaction.offset_map import ENTRY_BYTES, OffsetMap
+from quorumlog.compiled.offset_map import ENTRY_BYTES
+from tests.compiled.forms import both_forms
 
 
-@given(st.lists(st.tuples(st.binary(max_size=3), st.integers(0, 2**62))), st.integers(1, 60))
-def test_map_is_a_dictionary_until_it_is_full(puts: list[tuple[bytes, int]], entries: int) -> None:
+@both_forms
+@given(puts=st.lists(st.tuples(st.binary(max_size=3), st.integers(0, 2**62))), entries=st.integers(1, 60))
+def test_map_is_a_dictionary_until_it_is_full(form, puts: list[tuple[bytes, int]], entries: int) -> None:
     """The offset map behaves like a dictionary, except that it refuses new keys when it is full."""
-    offsets = OffsetMap(bytes_max=entries * ENTRY_BYTES, load_max=0.9)
+    offsets = form("offset_map").OffsetMap(bytes_max=entries * ENTRY_BYTES, load_max=0.9)
     twin: dict[bytes, int] = {}
     for key, offset in puts:
         if offsets.put(key, offset):
@@ -22,10 +24,11 @@ def test_map_is_a_dictionary_until_it_is_full(puts: list[tuple[bytes, int]], ent
     assert all(offsets.get(key) == twin.get(key, -1) for key, _ in puts)
 
 
+@both_forms
 @pytest.mark.extended
-def test_the_map_grows_only_up_to_its_limit() -> None:
+def test_the_map_grows_only_up_to_its_limit(form) -> None:
     """The offset map refuses new keys at its memory and load limits, and accepts them again after `widen`."""
-    offsets = OffsetMap(bytes_max=50_000 * ENTRY_BYTES, load_max=0.9)
+    offsets = form("offset_map").OffsetMap(bytes_max=50_000 * ENTRY_BYTES, load_max=0.9)
     taken = sum(offsets.put(b"%d" % i, i) for i in range(100_000))
     assert 44_000 <= taken <= 45_100
     assert all(offsets.get(b"%d" % i) == i for i in range(taken))
