@@ -11,7 +11,7 @@ yields nothing, the handler responds at once.
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack, closing
+from contextlib import AsyncExitStack, closing, suppress
 from functools import partial
 
 from quorumlog.partitions.log.timestamps import Steps, TimedOffset
@@ -36,6 +36,7 @@ NO_VERSION = 1 << 15  # above every version
 NEEDING_THE_END = (LATEST, MAX_TIMESTAMP)  # their results depend on the high watermark
 UNKNOWN = -1
 DEBUGGING_REPLICA = -2  # the replica id with which tools request the ends of any replica's own log
+SEARCHES_AT_ONCE = 32
 SEARCH_MAX_S = 30.0  # for all partitions of a request
 
 
@@ -86,11 +87,17 @@ def _response(services: RecordServices, call: Call[requests.ListOffsets]) -> Ste
     """Look up the offset of each requested partition and return the response, yielding any blocking work to the caller."""
     named = Counter((topic.name, wanted.partition_index) for topic in call.message.topics for wanted in topic.partitions)
     topics: list[responses.ListOffsetsTopic] = []
+    search_count = 0
     for topic in call.message.topics:
         answers = []
         for wanted in topic.partitions:
             answer = yield from _answer(services, call, topic.name, wanted, named[topic.name, wanted.partition_index])
             answers.append(answer)
+            search_count += wanted.timestamp >= 0
+            if search_count == SEARCHES_AT_ONCE:
+                search_count = 0
+                with suppress(ClusterError):  # after the timeout
+                    yield lambda: None  # searches of cached batches take no step, and other requests must get their turn
         topics.append({"name": topic.name, "partitions": answers})
     return {"topics": topics}
 
