@@ -247,6 +247,10 @@ class ConfigDescription:
     documentation: str
 
 
+INHERITED_BY_KIND = frozenset({"message.max.bytes", "log.retention.ms"})
+"""The settings of brokers for which `layers` depends on the kind of a topic, even if the topic has no value of its own."""
+
+
 def layers(
     setting: SettingDefinition, image: Image, broker_defaults: Mapping[str, str], *, topic: str | None, node_id: NodeId | None
 ) -> Iterator[Synonym]:

@@ -17,6 +17,7 @@ from ..features.schemas import TOPIC_NAME
 from ..image import Image
 from .removed import BY_CONTENT
 from .setting import (
+    INHERITED_BY_KIND,
     LONG_MAX,
     ConfigDescription,
     SettingDefinition,
@@ -366,9 +367,21 @@ def describe_topic_config(
     *,
     names: Iterable[str] | None = None,
     node_id: int | None = None,
+    inherited: dict[str, ConfigDescription] | None = None,
 ) -> list[ConfigDescription]:
-    """Return the DescribeConfigs entries of a topic, all or the named ones. As in Kafka, the defaults are those of one broker."""
-    return [
-        describe_setting(setting, layers(setting, image, broker_defaults, topic=topic, node_id=node_id))
-        for setting in select_settings(TOPIC_SETTINGS, names)
-    ]
+    """Return the DescribeConfigs entries of a topic, all or the named ones. As in Kafka, the defaults are those of one broker.
+
+    `inherited` keeps the entries that all topics without a value of their own share, for further calls with the same image.
+    """
+    inherited = {} if inherited is None else inherited
+    own: Mapping[str, str] = image.topic_configs.get(topic, {})
+    entries = []
+    for setting in select_settings(TOPIC_SETTINGS, names):
+        is_shared = setting.name not in own and setting.broker_name not in INHERITED_BY_KIND
+        entry = inherited.get(setting.name) if is_shared else None
+        if entry is None:
+            entry = describe_setting(setting, layers(setting, image, broker_defaults, topic=topic, node_id=node_id))
+            if is_shared:
+                inherited[setting.name] = entry
+        entries.append(entry)
+    return entries

@@ -13,6 +13,7 @@ from quorumlog.metadata.configs.group import describe_group_config
 from quorumlog.metadata.configs.mirror import describe_mirror_config
 from quorumlog.metadata.configs.setting import ConfigDescription
 from quorumlog.metadata.configs.topic import describe_topic_config
+from quorumlog.metadata.image import Image
 from quorumlog.metadata.topics import check_name
 from quorumlog.security.client import Client
 from quorumlog.wire import requests, responses
@@ -43,21 +44,50 @@ from .shared.subscriptions import describe_subscription
 from .shared.tenants import tenant_entries
 
 
+class _SharedEntries:
+    """What the topics of one request have in common: the settings that they inherit, and the response fields of these."""
+
+    def __init__(self, call: Call[requests.DescribeConfigs], image: Image) -> None:
+        self._call = call
+        self._image = image
+        self._inherited: dict[str, ConfigDescription] = {}
+        self._fields: dict[str, responses.DescribeConfigsResultConfig] = {}
+
+    def inherited(self, image: Image) -> dict[str, ConfigDescription]:
+        """Return the cache for `describe_topic_config`. The image can change while a large request pauses."""
+        if image is not self._image:
+            self._image = image
+            self._inherited = {}
+            self._fields = {}
+        return self._inherited
+
+    def fields_of(self, entry: ConfigDescription) -> responses.DescribeConfigsResultConfig:
+        if self._inherited.get(entry.name) is not entry:
+            return _entry(self._call, entry)
+        if entry.name not in self._fields:
+            self._fields[entry.name] = _entry(self._call, entry)
+        return self._fields[entry.name]
+
+
 async def handle_describe_configs(services: Services, call: Call[requests.DescribeConfigs]) -> responses.DescribeConfigs:
     # Merge the entries of each resource: a response is a hundred times larger than its request, so repeats could fill the memory.
     named: dict[tuple[int, str], list[requests.DescribeConfigsResource]] = {}
     for resource in call.message.resources:
         named.setdefault((resource.resource_type, resource.resource_name), []).append(resource)
+    shared = _SharedEntries(call, services.image)
     return {
         "results": [
-            await _answer(services, call, repeats)
+            await _answer(services, call, repeats, shared)
             async for repeats in services.large_requests.iterate_with_pauses(named.values())
         ]
     }
 
 
 async def _answer(
-    services: Services, call: Call[requests.DescribeConfigs], repeats: list[requests.DescribeConfigsResource]
+    services: Services,
+    call: Call[requests.DescribeConfigs],
+    repeats: list[requests.DescribeConfigsResource],
+    shared: _SharedEntries,
 ) -> responses.DescribeConfigsResult:
     """Return the response entry for one resource: the settings and reports that any of its entries requests, or an error."""
     resource = repeats[0]
@@ -68,29 +98,31 @@ async def _answer(
     answer: responses.DescribeConfigsResult = {"resource_type": resource.resource_type, "resource_name": resource.resource_name}
     question = ReportRequest(call.client, services.authorizer, resource.resource_name)
     try:
-        entries = _describe(services, call.client, resource)
+        entries = _describe(services, call.client, resource, shared)
         if resource.resource_type in KINDS:
             entries += await read_reports(services.reporters, KINDS[resource.resource_type], keys, question)
     except ClusterError as error:
         return answer | {"error_code": error.code, "error_message": error.message, "configs": []}
     if resource.resource_type == BROKER and not call.is_from_own_tool:
         entries = [entry for entry in entries if not (entry.is_default and entry.name in THROTTLE_RATES)]
-    return answer | {"configs": [_entry(call, entry) for entry in entries]}
+    return answer | {"configs": [shared.fields_of(entry) for entry in entries]}
 
 
-def _describe(services: Services, client: Client, resource: requests.DescribeConfigsResource) -> list[ConfigDescription]:
+def _describe(
+    services: Services, client: Client, resource: requests.DescribeConfigsResource, shared: _SharedEntries
+) -> list[ConfigDescription]:
     """Return the requested settings of one resource, according to its type. Raises ClusterError."""
     image = services.image
     defaults = services.config.broker_defaults
+    node_id = services.config.node_id
     name = resource.resource_name
     names = resource.configuration_keys or None  # Kafka takes an empty list like null: all
     if resource.resource_type == TOPIC:
         check_name(name)
         if name not in image.topics:
             raise ClusterError(ErrorCode.unknown_topic_or_partition, f"there is no topic {name!r}")
-        return describe_topic_config(image, name, defaults, names=names, node_id=services.config.node_id)
+        return describe_topic_config(image, name, defaults, names=names, node_id=node_id, inherited=shared.inherited(image))
     if resource.resource_type == BROKER:
-        node_id = services.config.node_id
         if name not in ("", str(node_id)):
             raise ClusterError(
                 ErrorCode.invalid_request, f"broker {name!r} was requested from broker {node_id}: send the request to that one"
@@ -101,7 +133,7 @@ def _describe(services: Services, client: Client, resource: requests.DescribeCon
     if resource.resource_type == GROUP:
         if not name:
             raise ClusterError(ErrorCode.invalid_request, "the group name must not be empty")
-        return describe_group_config(image, name, defaults, names=names, node_id=services.config.node_id)
+        return describe_group_config(image, name, defaults, names=names, node_id=node_id)
     if resource.resource_type == CLIENT_METRICS:
         return describe_client_metrics(image, name, names=names)
     if resource.resource_type == MIRROR:
