@@ -16,7 +16,7 @@ from mypy_extensions import i64, mypyc_attr
 from .errors import AvroMismatch, BatchError
 from .walk import Reader
 
-DEPTH_MAX: Final = 600  # of records, arrays and maps within each other; a compiled call does not check the stack
+DEPTH_MAX: Final = 900  # of types within each other, below Python's own limit; a compiled call does not check the stack
 TOO_SHORT: Final = "the data end too early"
 
 
@@ -141,7 +141,9 @@ class Union(Type):
         index = data.number()
         if not 0 <= index < len(self._branches):
             raise AvroMismatch(f"a union with {len(self._branches)} branches has no branch {index}")
+        data.descend()
         self._branches[index].skip(data)
+        data.depth -= 1
 
 
 @final

@@ -19,6 +19,7 @@ from mypy_extensions import i64, mypyc_attr
 from .errors import BatchError
 
 NULL: Final = -1  # as a length
+HEADERS_MAX: Final = 500_000  # in one piece of work: a header can take only two bytes, and almost none if it is compressed
 
 RawHeader = tuple[bytes, bytes | None, bytes]
 """A header's name, its value, and both as they are encoded."""
@@ -33,6 +34,7 @@ class Reader:
         self.data: Final = data
         self.position = position
         self.end = end
+        self.has_overlong_number = False
 
     def byte(self) -> i64:
         if self.position >= self.end:
@@ -54,6 +56,14 @@ class Reader:
             shift += 7
         return magnitude ^ -sign
 
+    def limited_varint(self, bytes_max: i64 = 5) -> i64:
+        """Read a number, and note if it takes more bytes than other readers accept. Java's accepts five for 32 bits."""
+        start = self.position
+        value = self.varint()
+        if self.position - start > bytes_max:
+            self.has_overlong_number = True
+        return value
+
     def skip(self, size: i64) -> None:
         """Pass so many bytes, or none if the size is that of null."""
         if size > self.end - self.position:
@@ -63,7 +73,7 @@ class Reader:
 
     def skip_field(self) -> i64:
         """Pass a byte string with its length, and return that length."""
-        size = self.varint()
+        size = self.limited_varint()
         self.skip(size)
         return size
 
@@ -72,7 +82,7 @@ class Reader:
         return None if size < 0 else self.data[self.position - size : self.position]
 
     def header_count(self) -> i64:
-        count = self.varint()
+        count = self.limited_varint()
         if not 0 <= count <= self.end - self.position:
             raise self.damaged(f"a record cannot have {count} headers")
         return count
@@ -100,19 +110,20 @@ class RawRecord:
         """Parse the record at the reader's position up to the length of its value, and limit the reader to that record."""
         self.data: Final = reader.data
         self.start: Final = reader.position
-        length = reader.varint()
+        length = reader.limited_varint()
         if not 0 <= length <= reader.end - reader.position:
             raise reader.damaged(f"a record cannot have {length} bytes")
         reader.end = reader.position + length
         self.end: Final = reader.end
-        self.attributes: Final = reader.byte()
-        self.timestamp_delta: Final = reader.varint()
+        reader.byte()  # the attributes
+        self.timestamp_start: Final = reader.position
+        self.timestamp_delta: Final = reader.limited_varint(9)  # a delete horizon can add the tenth byte
         self.timestamp_end: Final = reader.position
-        self.offset_delta: Final = reader.varint()
+        self.offset_delta: Final = reader.limited_varint()
         self.body_start: Final = reader.position
         self.key_size: Final = reader.skip_field()
         self.key_end: Final = reader.position
-        self.value_size: Final = reader.varint()
+        self.value_size: Final = reader.limited_varint()
         self.value_start: Final = reader.position
 
     @property
@@ -146,11 +157,6 @@ class RawRecord:
     def encoded(self) -> bytes:
         """The whole record, with its length."""
         return self.data[self.start : self.end]
-
-    @property
-    def body(self) -> bytes:
-        """The key, the value and the headers, as they are encoded."""
-        return self.data[self.body_start : self.end]
 
     @property
     def key_and_value(self) -> bytes:
@@ -209,16 +215,18 @@ class Summary:
         self.has_watched_header = False  # the name of one begins with the prefix, in any letter case
 
     def check(self, count_max: i64) -> bool:
-        """Check at most so many further records, and return whether none is left. Other threads cannot run during a call."""
+        """Check about so many further records and headers, and return whether none is left. No other thread runs meanwhile."""
         reader = self._reader
-        for _ in range(min(count_max, self._count - self._checked_count)):
+        while count_max > 0 and self._checked_count < self._count:
             record = RawRecord(reader)
             if record.key_size < NULL or record.value_size < NULL:
                 raise reader.damaged("a length is negative")
             if not -(2**31) <= record.offset_delta < 2**31:
                 raise reader.damaged("an offset delta has more than 32 bits")
             reader.skip(record.value_size)
-            self._check_headers(reader)
+            count_max -= 1 + self._check_headers(reader)
+            if reader.has_overlong_number:
+                raise reader.damaged("a number takes too many bytes")
             reader.end = len(reader.data)
             self._add(record)
         if self._checked_count < self._count:
@@ -226,14 +234,19 @@ class Summary:
         reader.finish("the last record")
         return True
 
-    def _check_headers(self, reader: Reader) -> None:
-        for _ in range(reader.header_count()):
+    def _check_headers(self, reader: Reader) -> i64:
+        """Check the headers of a record, and return their number."""
+        count = reader.header_count()
+        if count > HEADERS_MAX:
+            raise reader.damaged(f"a record has {count} headers; at most {HEADERS_MAX} are allowed")
+        for _ in range(count):
             size = reader.skip_header_name()
             if size >= len(self._watched_prefix) and not self.has_watched_header:
                 self.has_watched_header = self._has_prefix_at(reader.position - size)
             if reader.skip_field() < NULL:
                 raise reader.damaged("a length is negative")
         reader.finish("the headers of a record")
+        return count
 
     def _has_prefix_at(self, position: i64) -> bool:
         """Return whether the data has the prefix there. It can be wrong for other characters than letters."""

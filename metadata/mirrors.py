@@ -69,6 +69,8 @@ def followed_value(key: str, value: str) -> str | None:
     setting = TOPIC_SETTINGS[key]
     if value == "-1" and setting.least >= 0:
         return str(setting.most) if setting.type is SettingType.LONG else None
+    if (key, value) == ("quorumlog.record.validation", "sample"):  # the default of 0.6, and the same as today's
+        return "all"
     return normalize_value(setting, value)
 
 

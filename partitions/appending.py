@@ -86,7 +86,7 @@ class Appender:
         return batch
 
     def inspect_if_small(self, records: Buffer, *, wall_ms: int, bytes_max: int) -> InspectedBatch | None:
-        """Validate and prepare a batch as `inspect` does, but return None if more than `bytes_max` bytes need decompression."""
+        """Do what `inspect` does, but return None if the batch has more than `bytes_max` bytes or many records."""
         tp = self._status.tp
         config = self._log.config
         admitted_max = admitted_bytes_max(config, self._settings)

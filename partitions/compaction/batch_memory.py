@@ -1,10 +1,11 @@
 """The memory that compaction needs for one batch, which it holds whole, with an object for each record.
 
-A new batch of a compacted topic is admitted only if it needs at most six times the node's `batch_bytes_max`. A stored one can
-need more: a larger node or a mirror has written it, or its topic was not compacted then. If that is half of the node's memory,
-the pass fails. To skip the batch would be wrong, because the tombstones of its keys would be purged.
+A new batch of a compacted topic is admitted only up to about seven times the node's `batch_bytes_max`. A stored one can need
+more: a larger node or a mirror has written it, or its topic was not compacted then. If that is half of the node's memory, the
+pass fails. To skip the batch would be wrong, because the tombstones of its keys would be purged.
 """
 
+from quorumlog.compiled import is_compiled
 from quorumlog.host.ports import StorageError
 from quorumlog.wire.batches import HEADER_SIZE, BatchHeader, Buffer
 from quorumlog.wire.records.compression import decompress
@@ -14,7 +15,7 @@ from .job import CleaningJob
 
 COMPACTED_RECORD_BYTES = 128  # each record of a compacted topic counts as at least so many bytes of `batch_bytes_max`
 COPIES = 4  # decompressed, as bytes, the kept records, and the new batch
-RECORD_BYTES = 2 * COMPACTED_RECORD_BYTES
+RECORD_BYTES = 256 if is_compiled() else 420  # of its objects
 BATCHES_OF_WORK = 8  # the limit, as a multiple of `batch_bytes_max`
 
 

@@ -26,7 +26,7 @@ from quorumlog.wire.batches import DELETE_HORIZON, NO_TIMESTAMP, BatchError, Bat
 from quorumlog.wire.ids import Offset
 from quorumlog.wire.records.delay_entries import floor_in, is_entry
 from quorumlog.wire.records.producer_reset import is_reset
-from quorumlog.wire.records.record import walk_records, with_deltas
+from quorumlog.wire.records.record import walk_records, with_timestamp_delta
 from quorumlog.wire.records.rewriting import emptied, newest_timestamp, rebuilt, with_only
 
 from .batch_memory import records_of
@@ -134,9 +134,7 @@ def _with_horizon(header: BatchHeader, kept: Sequence[RawRecord], horizon_ms: in
     The horizon replaces the base timestamp, so the timestamp delta of each record is adjusted.
     """
     shift = header.base_timestamp - horizon_ms
-    records = [
-        with_deltas(record, timestamp_delta=record.timestamp_delta + shift, offset_delta=record.offset_delta) for record in kept
-    ]
+    records = [with_timestamp_delta(record, record.timestamp_delta + shift) for record in kept]
     newest = newest_timestamp(header, kept)
     header = header._replace(attributes=header.attributes | DELETE_HORIZON, base_timestamp=horizon_ms)
     return rebuilt(header, b"".join(records), record_count=len(records), newest_timestamp=newest)

@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 from kafka.record.default_records import DefaultRecordBatch
 
 from quorumlog.wire.batches import HEADER_SIZE, BatchError
-from quorumlog.wire.records.record import Record, build_batch, signed_varint
+from quorumlog.wire.records.record import Record, build_batch, signed_varint, with_timestamp_delta
 from tests.compiled.forms import both_forms, build, source
 
 LONG_VALUE = bytes(range(250)) * 68  # its length takes three bytes; Hypothesis cannot draw so many
 NAMES = st.text(max_size=5) | st.sampled_from(["deliver-at", "Deliver-Id", "deliver", "delivery-x"])
 DRAWN = st.builds(
     Record,
-    timestamp=st.integers(-(2**62), 2**62 - 1),
+    timestamp=st.integers(-(2**61), 2**61 - 1),
     key=st.none() | st.binary(max_size=70),
     value=st.none() | st.binary(max_size=70) | st.just(LONG_VALUE),
     headers=st.lists(st.tuples(NAMES, st.none() | st.binary(max_size=5)), max_size=3).map(tuple),
@@ -65,7 +65,7 @@ def test_valid_records_are_read_as_another_client_reads_them(form, records):
     assert b"".join(one.encoded for one in raws) == data
     for one in raws:
         headers = b"".join(encoded for _, _, encoded in one.headers())
-        assert one.body == one.key_and_value + signed_varint(one.header_count) + headers
+        assert data[one.body_start : one.end] == one.key_and_value + signed_varint(one.header_count) + headers
 
 
 @given(records=RECORDS, drawing=st.data())
@@ -99,6 +99,9 @@ def test_a_number_has_up_to_64_bits(form, number):
         (record_of(b"\0" + b"\xff" * 9 + b"\x02\0\1\1\0"), "more than 64 bits"),
         (record_of(b"\0\0" + signed_varint(2**31) + b"\1\1\0"), "more than 32 bits"),
         (record_of(b"\0\0\0" + signed_varint(2**63 - 1) + b"\1\0"), "exceeds the rest"),
+        (record_of(b"\0\0\0\x82\x80\x80\x80\x80\0k\1\0"), "too many bytes"),
+        (record_of(b"\0" + signed_varint(2**62) + b"\0\1\1\0"), "too many bytes"),
+        pytest.param(record_of(b"\0\0\0\1\1" + signed_varint(500_001) + b"\0\1" * 500_001), "at most 500000", id="headers"),
         (record_of(b"\0\0\0\3\1\0"), "negative"),
         (record_of(b"\0\0\0\1\1\2\0\3"), "negative"),
         (record_of(b"\0\0\0\1\1\2\1\1"), "name of a header is null"),
@@ -128,3 +131,8 @@ def test_a_walk_follows_the_header(form, count, last_offset_delta):
     data = build_batch([Record(offset=0), Record(offset=5)])[HEADER_SIZE:]
     with pytest.raises(BatchError):
         parsed(form("walk"), data, count, last_offset_delta)
+
+
+def test_another_timestamp_changes_no_other_byte():
+    (record,) = source("walk").Walk(record_of(b"\0\0\x80\0\2k\1\0"), 1, 0)
+    assert with_timestamp_delta(record, 64) == record_of(b"\0\x80\1\x80\0\2k\1\0")

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from crc32c import crc32c
 
-from quorumlog.compiled.walk import RawHeader, RawRecord, Walk
+from quorumlog.compiled.walk import HEADERS_MAX, RawHeader, RawRecord, Walk
 from quorumlog.wire.batches import (
     COMPRESSION_MASK,
     CONTROL,
@@ -32,7 +32,6 @@ from ..ids import LeaderEpoch, ProducerEpoch
 
 RECORD_BYTES_MIN = 7  # length, attributes, two deltas, key length, value length, header count: a byte each
 RECORDS_MAX = 500_000  # that are checked in one batch: a megabyte of zstd can hold millions
-HEADERS_MAX = 500_000  # that are listed for one batch: a header can take only two bytes, and almost none if it is compressed
 NULL = b"\x01"  # -1 as a zigzag varint
 
 Header = tuple[str, bytes | None]
@@ -123,9 +122,19 @@ def timestamp_of(record: RawRecord, header: BatchHeader) -> int:
     return header.max_timestamp if header.attributes & LOG_APPEND_TIME else header.base_timestamp + record.timestamp_delta
 
 
-def with_deltas(record: RawRecord, *, timestamp_delta: int, offset_delta: int) -> bytes:
-    """Encode a record again, with other deltas."""
-    fields = b"%c%b%b%b" % (record.attributes, signed_varint(timestamp_delta), signed_varint(offset_delta), record.body)
+def with_timestamp_delta(record: RawRecord, delta: int) -> bytes:
+    """Return the encoded record with another timestamp delta. The other bytes stay, because digests cover them."""
+    return _with_number(record, record.timestamp_start, record.timestamp_end, delta)
+
+
+def with_offset_delta(record: RawRecord, delta: int) -> bytes:
+    """Return the encoded record with another offset delta."""
+    return _with_number(record, record.timestamp_end, record.body_start, delta)
+
+
+def _with_number(record: RawRecord, start: int, end: int, number: int) -> bytes:
+    attributes_at = record.timestamp_start - 1
+    fields = record.data[attributes_at:start] + signed_varint(number) + record.data[end : record.end]
     return signed_varint(len(fields)) + fields
 
 
@@ -214,5 +223,6 @@ __all__ = [
     "walk_records",
     "walk_with_headers",
     "with_crc",
-    "with_deltas",
+    "with_offset_delta",
+    "with_timestamp_delta",
 ]

@@ -17,7 +17,7 @@ from quorumlog.wire.batches import (
     Buffer,
 )
 from quorumlog.wire.records.compression import Compression, compress
-from quorumlog.wire.records.record import with_crc, with_deltas
+from quorumlog.wire.records.record import with_crc, with_offset_delta
 
 
 def newest_timestamp(header: BatchHeader, records: Sequence[RawRecord]) -> int:
@@ -79,7 +79,7 @@ def renumbered(data: bytes, record_count: int) -> bytes:
     pieces = []
     for delta in range(record_count):
         record = RawRecord(reader)
-        pieces.append(with_deltas(record, timestamp_delta=record.timestamp_delta, offset_delta=delta))
+        pieces.append(with_offset_delta(record, delta))
         reader = Reader(data, record.end, len(data))
     return b"".join(pieces)
 

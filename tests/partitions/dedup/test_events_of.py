@@ -6,10 +6,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorumlog.compiled.walk import HEADERS_MAX
 from quorumlog.partitions.dedup.dedup import events_of
 from quorumlog.wire.batches import HEADER_SIZE, BatchError, read_header
 from quorumlog.wire.encoding import unsigned_varint
-from quorumlog.wire.records.record import HEADERS_MAX, Header, Record, build_batch, iterate_records, walk_with_headers
+from quorumlog.wire.records.record import Header, Record, build_batch, iterate_records, walk_with_headers
 
 NAMES = st.sampled_from(["event-id", "event-id", "event-ie", "id", "", "x" * 70])
 VALUES = st.none() | st.binary(max_size=3) | st.binary(min_size=64, max_size=70)
