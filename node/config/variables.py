@@ -15,6 +15,7 @@ from .node_config import NodeConfig
 OF_OTHER_PROGRAMS = frozenset(
     (
         *("ADD_SCRAM", "APPLY", "IN_IMAGE", "LISTEN_HOST", "REPLACED_DISK"),  # `format`, and the image
+        "INTERPRETED",  # compiled/
         *("BOOTSTRAP_SERVER", "DEFAULT_SERVERS", "COMMAND_CONFIG", "PROFILE", "LOCAL_DIR"),  # the cluster of a command
         *("SECURITY_PROTOCOL", "SASL_MECHANISM", "USER", "PASSWORD", "CA_FILE", "REGISTRY", "REGISTRY_LOGIN"),  # its login
         *("CAPTURE_CATALOG", "CDC_URL", "OUTBOX_URL", "PROJECTIONS_URL"),  # its database

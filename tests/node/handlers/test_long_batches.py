@@ -108,10 +108,9 @@ def test_a_batch_of_very_many_records_is_not_read_whole_on_the_event_loop(monkey
     inspect = partial(
         inspection.inspect, TopicPartition("t", 0), batch, read_header(batch), wall_ms=1, decompressed_bytes_max=999
     )
-    compacted = TopicConfig(cleanup_policy=("compact",))
-    assert inspect(compacted, inline_bytes_max=999) is None
-    assert inspect(compacted).refusal is None
-    assert inspect(TopicConfig(), inline_bytes_max=999).refusal is None
+    for config in (TopicConfig(), TopicConfig(cleanup_policy=("compact",))):
+        assert inspect(config, inline_bytes_max=999) is None
+        assert inspect(config).refusal is None
 
 
 def test_refused_batches_do_not_stay_in_memory() -> None:
