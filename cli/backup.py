@@ -101,7 +101,12 @@ def create(
 
     admin = admin_of(bootstrap_servers)
     if dry_run:
-        creation = Creation(admin, Catalogue(directory), patterns, TERMINAL)
+        creation = Creation(admin, Catalogue(directory), patterns, TERMINAL, keep_earlier_ms=keep_earlier_ms)
+        if numbers := creation.expiring():
+            notify(
+                f"--keep-earlier would delete generation {numbers[-1]} and all before it, "
+                "with the copies of compacted topics that only they need"
+            )
         planned = [{"topic": work.topic.name, "offsets": work.offsets, "replaces": work.replaces} for work in creation.planned()]
         print_rows(_with_left_out(planned, creation.left_out), output, columns=("topic", "offsets", "replaces"))
     else:

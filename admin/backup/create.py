@@ -162,6 +162,15 @@ class Creation:
             self.problems.append(f"what the backup leaves out is not known: {error}")
         return plans
 
+    def expiring(self) -> list[int]:
+        """Return the numbers of the present generations that a complete run would delete because of `keep_earlier_ms`."""
+        numbers = [entry.number for entry in self._history.index.entries]
+        if self._keep_earlier_ms is None:
+            return []
+        if self._keep_earlier_ms == 0:  # the run's own generation replaces them all
+            return numbers
+        return numbers[: self._history.count_expired(round(1000 * time.time()) - self._keep_earlier_ms)]
+
     def _plan_topics(self, names: Sequence[str]) -> list[Work]:
         plans = []
         owners = {name.lower(): name for name in self.backup.topics}

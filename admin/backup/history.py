@@ -131,11 +131,15 @@ class History:
         self.index.finished_ms = [self._catalogue.load().finished_ms, backup.finished_ms]
         self._save()
 
+    def count_expired(self, oldest_ms: int) -> int:
+        """Count the first generations, which a complete one had replaced by `oldest_ms`."""
+        entries = enumerate(self.index.entries)
+        return max((index for index, entry in entries if entry.is_complete and entry.time_ms <= oldest_ms), default=0)
+
     def expire(self, oldest_ms: int) -> None:
-        """Delete the generations that a complete one had replaced by `oldest_ms`."""
+        """Delete the generations that `count_expired` counts."""
         entries = self.index.entries
-        first = max((index for index, entry in enumerate(entries) if entry.is_complete and entry.time_ms <= oldest_ms), default=0)
-        del entries[:first]
+        del entries[: self.count_expired(oldest_ms)]
         self._save()
         for name in self._file_names():
             number = name.removesuffix(".json")

@@ -57,6 +57,9 @@ def test_a_deleted_topic_comes_back_with_its_groups(cluster, admin, tmp_path):
     ask(cluster, f"backup create {tmp_path}")
     cluster.delete_topic("orders")
     wait_until(lambda: not admin.groups.offsets("billing"))
+    preview = f"backup create {tmp_path} --dry-run --keep-earlier"
+    assert "would delete generation" in ask(cluster, f"{preview} 0s").stderr
+    assert "would delete" not in ask(cluster, f"{preview} 1h").stderr
     ask(cluster, f"backup create {tmp_path} --keep-earlier 0s")
     assert listed(tmp_path) == [2] and len(contents(tmp_path / "generations")) == 1
     assert "has no generation 1" in ask(cluster, f"backup restore {tmp_path} --generation 1", status=1).stderr
