@@ -35,7 +35,9 @@ from tools.bench.workloads import (
     shares,
     start,
     throughput,
+    topic_features,
     transactions,
+    wide_requests,
 )
 
 WORKLOADS: dict[str, Workload] = {
@@ -53,6 +55,8 @@ WORKLOADS: dict[str, Workload] = {
     "latency": latency.measure,
     "distance": latency.measure_distant,
     "transactions": transactions.measure,
+    "features": topic_features.measure,
+    "requests": wide_requests.measure,
     "consuming": consuming.measure,
     "shares": shares.measure,
     "jobs": jobs.measure,
@@ -73,7 +77,7 @@ ANY_PROTOCOL = ("publish", "crash", "restart")
 OF_FAULTS = ("failover", "dead-machine", "moves", "crash")
 BUSY = 0.5  # load average per core
 ONLY_OURS = ("idle", "holds", "kit")
-LONG = {"shares", "jobs", "many", "start", "growth", "restart"}
+LONG = {"shares", "jobs", "many", "start", "growth", "restart", "features", "requests"}
 
 
 def rounds_of(workload: str, rounds: int) -> int:

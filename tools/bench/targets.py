@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 
 from tools.bench.figures import ACKNOWLEDGED, DELIVERED, NEW_CLIENT, OURS, READ, READ_BY_JAVA, SUSTAINED, Figures, Key
 from tools.bench.table import number
-from tools.bench.workloads import batches, holds, ordinary
+from tools.bench.workloads import batches, holds, ordinary, topic_features, wide_requests
 from tools.bench.workloads.failover import CABLE
 
 KAFKA, NATS, NATS_SYNC = "kafka", "nats", "nats-sync"
@@ -51,6 +51,13 @@ TARGETS = (
     ratio("idling", "", ordinary.CPU, 0.6),
     Target("neighbour", "", ordinary.SLOWDOWN, 1.3),
     ratio("batches", "", batches.PER_BATCH, 0.8),
+    ratio("features", "", topic_features.COMPACTED, 1.0),
+    ratio("features", "", topic_features.CLEANER, 1.0),
+    Target("features", "", f"{topic_features.DEDUPLICATION}, {topic_features.TO_PLAIN}", 2.5),
+    Target("features", "", f"{topic_features.DELAYS}, {topic_features.TO_PLAIN}", 5.0),
+    Target("features", "", f"{topic_features.AVRO}, {topic_features.TO_PLAIN}", 5.0),
+    ratio("requests", "", wide_requests.BY_TIME, 3.0),
+    ratio("requests", "", wide_requests.SETTINGS, 1.5),
     Target("holds", holds.ALL, holds.LONGEST, 100),
     Target("lone", "", batches.TO_FLOOR, 2.5),
     Target("writes", batches.FULL_CASE, batches.DEVICE_WRITES, 3.0),

@@ -29,6 +29,8 @@ class Scale:
     connections: int = 1_000
     groups: int = 200
     topics: int = 50
+    described_topics: int = 300  # in one request; a tenth of them is measured too
+    read_records: int = 500_000  # in a topic whose records the broker reads; a tenth of them is measured too
 
 
 FULL = Scale()
@@ -50,6 +52,8 @@ QUICK = Scale(
     connections=30,
     groups=4,
     topics=3,
+    described_topics=10,
+    read_records=5_000,
 )
 
 
