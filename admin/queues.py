@@ -43,7 +43,8 @@ class RunningJob:
 class Queue:
     """The settings of a queue, and the numbers of its jobs in each state.
 
-    `waiting` is None if a leader does not respond. `locks` has the oldest running jobs of each partition.
+    `waiting` is None if a leader does not respond. With `is_estimate`, it is an upper bound, because the leaders have read only
+    the start of a large backlog. `locks` has the oldest running jobs of each partition.
 
     `accepted`, `dead`, `expired` and `deleted` (by retention) count since the group's last reset. A replay lowers none of them.
     `deleted` is an upper bound: it counts offsets, which include transaction markers and the entries of delayed jobs.
@@ -66,6 +67,7 @@ class Queue:
     locks: Sequence[RunningJob]
     is_paused: bool = False
     hung_workers: Sequence[str] = ()  # member ids of workers with a job that has exceeded the job timeout
+    is_estimate: bool = False
 
 
 def hung_workers(deliveries: Sequence[Deliveries], settings: Mapping[str, str]) -> list[str]:
@@ -154,7 +156,9 @@ class Queues:
         """Return the settings and the job counts of a queue. Raises NotFound, with a similar name if there is one."""
         settings = self._settings(name)
         group = self._groups.find(name)
-        unfinished = self._shares.unfinished(name).get(name)
+        lags = [lag for lag in self._shares.lags(name) if lag["topic"] == name]
+        unfinished = [records for lag in lags for _, records in lag["records"]]
+        is_known = bool(unfinished) and len(unfinished) == len(self._topics.describe(name).partitions)
         parts = [part for part in self._shares.deliveries(name) if part.topic == name] if group else []
         begun = sum(part.in_flight + part.backing_off + part.archiving for part in parts)
         return Queue(
@@ -165,7 +169,7 @@ class Queues:
             jobs_per_worker=int(settings[MEMBER_LOCKS_MAX]),
             is_ordered=settings["share.ordering"] == "key",
             workers=len(group.members) if group else 0,
-            waiting=None if unfinished is None else max(0, unfinished - begun),
+            waiting=max(0, sum(unfinished) - begun) if is_known else None,
             running=sum(part.in_flight for part in parts),
             backing_off=sum(part.backing_off for part in parts),
             accepted=sum(part.accepted for part in parts),
@@ -175,10 +179,14 @@ class Queues:
             locks=[RunningJob(part.partition, lock.offset, lock.member, lock.age_s) for part in parts for lock in part.locks],
             is_paused=settings.get(DELIVERY_PAUSED) == "true",
             hung_workers=hung_workers(parts, settings),
+            is_estimate=any(lag.get("is_estimate") for lag in lags),
         )
 
     def pending(self, name: str) -> int:
-        """Count the jobs that wait, back off or are delayed, which are those that `purge` would discard."""
+        """Count the jobs that wait, back off or are delayed, which are those that `purge` would discard.
+
+        For a large backlog, it is an upper bound; see `Queue.is_estimate`.
+        """
         # A job that becomes due between the two requests is counted twice, and not missed.
         self._settings(name)
         delayed = sum(count.waiting for count in self._delays.counts(name))
@@ -204,8 +212,8 @@ class Queues:
         """Discard the jobs that wait, back off or are delayed, and return their number.
 
         Workers may be running. Their current jobs stay, and so do dead-letter records and the jobs from an open transaction on.
-        With the `ends` of a preview, the jobs that were sent or became due since then stay, too. The number can be off by the
-        jobs that arrive or start during the call.
+        With the `ends` of a preview, the jobs that were sent or became due since then stay, too. The number is counted as
+        by `pending`, and can be off by the jobs that arrive or start during the call.
         """
         self._settings(name)
         self._check_quorumlog("purges of queues")

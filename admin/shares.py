@@ -154,6 +154,10 @@ class Shares:
         """
         return self._report(group, reports.UNFINISHED.name) or {}
 
+    def lags(self, group: str) -> list[reports.GroupLag]:
+        """Return the numbers of `unfinished` for each partition whose leader responds, and whether they are estimates."""
+        return self._report(group, reports.LAGS.name) or []
+
     def settings(self, groups: Iterable[str]) -> dict[str, dict[str, str]]:
         """Return the values of the settings of each group. Groups whose settings the cluster refuses to describe are left out."""
         described, errors = partly(lambda: Configs(self._transport).describe_all(map(Resource.group, groups)))

@@ -105,6 +105,8 @@ def list_(bootstrap_servers: Servers, output: str) -> None:
     for queue in all_queues:
         if output == "table" and queue["is_paused"]:
             notify(f"queue {queue['name']} is paused")
+        if output == "table" and queue["is_estimate"]:
+            notify(f"queue {queue['name']} has a large backlog, so its number of waiting jobs is an upper bound")
         if output == "table" and queue["hung_workers"]:
             notify(f"workers of queue {queue['name']} hang; run `quorumlog groups explain {queue['name']}`")
         _mention_delays(admin, queue["name"], output)
@@ -164,18 +166,20 @@ def purge(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> Non
     """
     ends = admin.queues.ends(name) if will_ask(yes=yes) else None  # before the count, which must cover all jobs below them
     count = admin.queues.pending(name)
-    action = f"discard {counted(count, 'job')} of queue {name}"
+    queue = admin.queues.describe(name)
+    result = {"name": name, "is_estimate": queue.is_estimate}
+    action = f"discard {_up_to(queue)}{counted(count, 'job')} of queue {name}"
     if confirm_action(action, dry_run=dry_run, yes=yes, output=output, pin=lambda: previews.of_topic(admin, name)):
         discarded = admin.queues.purge(name, ends)
-        result = {"name": name, "jobs": discarded, "result": "purged"}
-        print_result(output, result, f"discarded {counted(discarded, 'job')} of queue {name}")
+        text = f"discarded {_up_to(queue)}{counted(discarded, 'job')} of queue {name}"
+        print_result(output, result | {"jobs": discarded, "result": "purged"}, text)
         if ends is not None and discarded < count:
             raise click.ClickException(
                 f"{counted(count - discarded, 'job was', 'jobs were')} not discarded: a job stays if it arrives, starts or "
                 "becomes due during the question, or follows an open transaction; --yes discards all that wait"
             )
     else:
-        print_result(output, {"name": name, "jobs": count, "result": "would be purged"})
+        print_result(output, result | {"jobs": count, "result": "would be purged"})
 
 
 @queues.command()
@@ -188,8 +192,8 @@ def delete(name: str, dry_run: bool, yes: bool, admin: Admin, output: str) -> No
     topics = admin.queues.check_delete(name)
     queue = admin.queues.describe(name)
     unfinished = None if queue.waiting is None else queue.waiting + queue.running + queue.backing_off
-    jobs = "its unfinished jobs" if unfinished is None else counted(unfinished, "unfinished job")
-    result = {"name": name, "topics": topics, "unfinished": unfinished}
+    jobs = "its unfinished jobs" if unfinished is None else _up_to(queue) + counted(unfinished, "unfinished job")
+    result = {"name": name, "topics": topics, "unfinished": unfinished, "is_estimate": queue.is_estimate}
     if queue.dead_letters and queue.dead_letters not in topics and admin.topics.find(queue.dead_letters):
         notify(f"topic {queue.dead_letters} stays: another group uses it, or you may not read the settings of all groups")
     warn_of_dependents(admin, topics=topics, groups=[name], owner=name)
@@ -276,13 +280,18 @@ def _locks_of_member(admin: Admin, group: str, topic: str | None, member: str) -
     return locks, sum(deliveries.in_flight - len(deliveries.locks) for deliveries in partitions)
 
 
+def _up_to(queue: Queue) -> str:
+    """Return the words that precede a number which includes the queue's waiting jobs."""
+    return "up to " if queue.is_estimate else ""
+
+
 def _lines(queue: Queue) -> dict[str, str]:
     """Return the labels and texts that `queues describe` prints for a queue."""
     return {
         "queue": queue.name + (", in order by key" if queue.is_ordered else "") + (", paused" if queue.is_paused else ""),
         "attempts": f"{queue.attempts}, each with a timeout of {age(queue.job_timeout_ms / 1000)}",
         "workers": f"{queue.workers}; one with a Kafka client holds up to {counted(queue.jobs_per_worker, 'job')}",
-        "waiting": "unknown" if queue.waiting is None else f"{queue.waiting:,}",
+        "waiting": "unknown" if queue.waiting is None else f"{_up_to(queue)}{queue.waiting:,}",
         "running": f"{queue.running:,}",
         "backing off": f"{queue.backing_off:,}",
         "accepted": f"{queue.accepted:,} in total",

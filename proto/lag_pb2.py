@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19quorumlog/proto/lag.proto\x12\rquorumlog.lag\"\xc7\x01\n\x07\x43ursors\x12.\n\x07\x63ursors\x18\x01 \x03(\x0b\x32\x1d.quorumlog.lag.Cursors.Cursor\x12\x0e\n\x06\x63ounts\x18\x02 \x01(\x08\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x1ah\n\x06\x43ursor\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x14\n\x0cis_committed\x18\x04 \x01(\x08\x12\x13\n\x0b\x63ounts_open\x18\x05 \x01(\x08\"\xc6\x01\n\nRemainders\x12\x37\n\nremainders\x18\x01 \x03(\x0b\x32#.quorumlog.lag.Remainders.Remainder\x1a\x7f\n\tRemainder\x12\x11\n\tis_leader\x18\x01 \x01(\x08\x12\x18\n\x10log_start_offset\x18\x02 \x01(\x03\x12\x0f\n\x07records\x18\x03 \x01(\x03\x12\x13\n\x06\x61ge_ms\x18\x04 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x0cretention_ms\x18\x05 \x01(\x03\x42\t\n\x07_age_msb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19quorumlog/proto/lag.proto\x12\rquorumlog.lag\"\xc7\x01\n\x07\x43ursors\x12.\n\x07\x63ursors\x18\x01 \x03(\x0b\x32\x1d.quorumlog.lag.Cursors.Cursor\x12\x0e\n\x06\x63ounts\x18\x02 \x01(\x08\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x1ah\n\x06\x43ursor\x12\x10\n\x08topic_id\x18\x01 \x01(\x0c\x12\x11\n\tpartition\x18\x02 \x01(\x05\x12\x0e\n\x06offset\x18\x03 \x01(\x03\x12\x14\n\x0cis_committed\x18\x04 \x01(\x08\x12\x13\n\x0b\x63ounts_open\x18\x05 \x01(\x08\"\xdc\x01\n\nRemainders\x12\x37\n\nremainders\x18\x01 \x03(\x0b\x32#.quorumlog.lag.Remainders.Remainder\x1a\x94\x01\n\tRemainder\x12\x11\n\tis_leader\x18\x01 \x01(\x08\x12\x18\n\x10log_start_offset\x18\x02 \x01(\x03\x12\x0f\n\x07records\x18\x03 \x01(\x03\x12\x13\n\x06\x61ge_ms\x18\x04 \x01(\x03H\x00\x88\x01\x01\x12\x14\n\x0cretention_ms\x18\x05 \x01(\x03\x12\x13\n\x0bis_estimate\x18\x06 \x01(\x08\x42\t\n\x07_age_msb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,7 +36,7 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CURSORS_CURSOR']._serialized_start=140
   _globals['_CURSORS_CURSOR']._serialized_end=244
   _globals['_REMAINDERS']._serialized_start=247
-  _globals['_REMAINDERS']._serialized_end=445
-  _globals['_REMAINDERS_REMAINDER']._serialized_start=318
-  _globals['_REMAINDERS_REMAINDER']._serialized_end=445
+  _globals['_REMAINDERS']._serialized_end=467
+  _globals['_REMAINDERS_REMAINDER']._serialized_start=319
+  _globals['_REMAINDERS_REMAINDER']._serialized_end=467
 # @@protoc_insertion_point(module_scope)

@@ -32,18 +32,20 @@ class Cursors(_message.Message):
 class Remainders(_message.Message):
     __slots__ = ("remainders",)
     class Remainder(_message.Message):
-        __slots__ = ("is_leader", "log_start_offset", "records", "age_ms", "retention_ms")
+        __slots__ = ("is_leader", "log_start_offset", "records", "age_ms", "retention_ms", "is_estimate")
         IS_LEADER_FIELD_NUMBER: _ClassVar[int]
         LOG_START_OFFSET_FIELD_NUMBER: _ClassVar[int]
         RECORDS_FIELD_NUMBER: _ClassVar[int]
         AGE_MS_FIELD_NUMBER: _ClassVar[int]
         RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+        IS_ESTIMATE_FIELD_NUMBER: _ClassVar[int]
         is_leader: bool
         log_start_offset: int
         records: int
         age_ms: int
         retention_ms: int
-        def __init__(self, is_leader: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., records: _Optional[int] = ..., age_ms: _Optional[int] = ..., retention_ms: _Optional[int] = ...) -> None: ...
+        is_estimate: bool
+        def __init__(self, is_leader: _Optional[bool] = ..., log_start_offset: _Optional[int] = ..., records: _Optional[int] = ..., age_ms: _Optional[int] = ..., retention_ms: _Optional[int] = ..., is_estimate: _Optional[bool] = ...) -> None: ...
     REMAINDERS_FIELD_NUMBER: _ClassVar[int]
     remainders: _containers.RepeatedCompositeFieldContainer[Remainders.Remainder]
     def __init__(self, remainders: _Optional[_Iterable[_Union[Remainders.Remainder, _Mapping]]] = ...) -> None: ...

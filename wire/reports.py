@@ -539,6 +539,7 @@ class GroupLag(TypedDict):
     group: str
     topic: str
     records: list[tuple[int, int]]  # (partition, lag), for each partition whose leader responds
+    is_estimate: NotRequired[bool]  # the leaders have not read the whole backlog, and have counted offsets for the rest
 
 
 LAGS = ReportName[list[GroupLag]]("quorumlog.group.lags")  # also of a broker, for the groups that it coordinates

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import AcknowledgeType
+from confluent_kafka import AcknowledgeType, Producer
 
 from quorumlog.admin import Admin
 from quorumlog.admin.configs import Resource
@@ -118,3 +118,16 @@ def test_a_lock_that_outlasts_the_timeouts_of_its_jobs_is_reported(jobs_per_work
     }
     partition = SimpleNamespace(hung_members=[], locks=[Lock(offset, "a", age_s) for offset in range(2)])
     assert hung_workers([partition], settings) == hung
+
+
+def test_the_count_of_a_large_backlog_is_shown_as_an_upper_bound(cluster, admin):
+    name = cluster.create_queue()
+    send(cluster, name, "first")
+    assert (admin.queues.describe(name).waiting, admin.queues.describe(name).is_estimate) == (1, False)
+    producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "batch.size": 20_000})
+    for _ in range(1_000):
+        producer.produce(name, bytes(1_000))
+    assert producer.flush(30) == 0
+    assert admin.queues.describe(name).is_estimate
+    assert "up to 1,001" in run(cluster, "queues", "describe", name)
+    assert "discarded up to 1001 jobs" in run(cluster, "queues", "purge", name, "--yes")

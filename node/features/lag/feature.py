@@ -305,7 +305,8 @@ def _items(lags: Iterable[TopicLag]) -> list[GroupLag]:
     for lag in lags:
         records = list(lag.by_partition.items()) if len(lag.group_id) <= ITEM_NAME_MAX else []
         for start in range(0, len(records), ITEM_PARTITIONS_MAX):
-            items.append({"group": lag.group_id, "topic": lag.topic, "records": records[start : start + ITEM_PARTITIONS_MAX]})
+            part = records[start : start + ITEM_PARTITIONS_MAX]
+            items.append({"group": lag.group_id, "topic": lag.topic, "records": part, "is_estimate": lag.is_estimate})
     return items
 
 

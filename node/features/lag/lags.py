@@ -20,6 +20,7 @@ class TopicLag:
         self.topic = reader.topic.name
         self.is_share = reader.is_share
         self.by_partition: dict[int, int] = {}  # the lag in records; only for partitions whose leader has responded
+        self.is_estimate = False  # a leader has counted offsets as records, so the lag may be too high
         self.retention_used = 0.0  # the largest ratio of a partition's lag in time to its `retention.ms`
         self.deleted = self.deleted_at_ms = 0  # offsets deleted before a share group finished them, and when last noticed
         self._ages_ms: list[int] = []
@@ -55,6 +56,7 @@ class TopicLag:
             if oldest is None or unread is None:
                 continue
             self.by_partition[bookmark.partition] = unfinished + unread.records
+            self.is_estimate |= unread.is_estimate
             first = oldest if unfinished else unread
             if first.HasField("age_ms"):
                 self._ages_ms.append(0 if bookmark.is_guess else first.age_ms)

@@ -158,6 +158,7 @@ class LagCounter:
         for partition, _, end, tally, _, remainder in counts:
             is_first = not remainder.records
             remainder.records += tally.records_to(end)
+            remainder.is_estimate |= tally.offset < end
             remainder.retention_ms = max(0, partition.config.retention_ms) if partition.has_retention else 0
             if is_first and tally.first_ms >= 0:
                 remainder.age_ms = max(0, wall_ms - tally.first_ms)

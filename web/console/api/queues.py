@@ -17,13 +17,15 @@ MAX_AGE_S = 2.0
 class JobQueue:
     """The state of a job queue.
 
-    `waiting` is null if a leader does not respond. `accepted` and `dead` are totals, which a replay does not lower.
+    `waiting` is null if a leader does not respond, and an upper bound if `is_estimate` is set.
+    `accepted` and `dead` are totals, which a replay does not lower.
     """
 
     name: str
     dead_letters: str
     workers: int
     waiting: Int64 | None
+    is_estimate: bool
     running: int
     backing_off: int
     accepted: Int64

@@ -9,11 +9,12 @@ import { Link } from "../topics/shared.js";
 const number = (title, field) => ({ title, number: true, value: (queue) => queue[field], cell: (queue) => count(queue[field]) });
 const workers = (queue) =>
   !queue.workers && Number(queue.waiting) > 0 ? html`<${Badge} tone="warn">no workers<//>` : count(queue.workers);
+const waiting = (queue) => `${queue.is_estimate ? "up to " : ""}${count(queue.waiting)}`;
 const letters = ({ dead_letters: topic }) => topic && html`<a href=${href("letters", { topic })}><${Text}>${topic}<//></a>`;
 const COLUMNS = [
   { title: "Queue", value: (queue) => queue.name, cell: (queue) => html`<${Link} main page="group" name=${queue.name} />` },
   { ...number("Workers", "workers"), cell: workers },
-  number("Waiting", "waiting"),
+  { ...number("Waiting", "waiting"), cell: waiting },
   number("Running", "running"),
   number("Backing off", "backing_off"),
   number("Total accepted", "accepted"),
