@@ -90,7 +90,7 @@ class MySqlCatalog:
         Without a primary key, the server uses the first unique index without nulls.
         """
         rows = self._connection.run(COLUMNS, database, name)
-        columns = [_definition(f"{database}.{name}", row) for row in rows]
+        columns = [_definition(f"{database}.{name}", row, is_mariadb=self._connection.is_mariadb) for row in rows]
         if not any(row[-1] == "PRI" for row in rows):
             return columns, []
         parts = [(row[2], row[4]) for row in self._connection.run(f"SHOW KEYS FROM {quoted(database, name)}")]
@@ -145,7 +145,7 @@ def literals(columns: Sequence[Definition], table: CapturedTable, key: Key) -> l
         raise LostChangesError(f"the primary key of {table.full_name} was changed while its copy was interrupted") from error
 
 
-def _definition(table: str, row: Sequence[Any]) -> Definition:
+def _definition(table: str, row: Sequence[Any], *, is_mariadb: bool) -> Definition:
     name, short_type, full_type, nullable, precision, scale, collation, _ = row
     if UNREADABLE_TYPE.search(full_type):
         raise CaptureError(f"{table}.{name} has type {full_type}, which is not supported; change it with ALTER TABLE ... MODIFY")
@@ -158,5 +158,5 @@ def _definition(table: str, row: Sequence[Any]) -> Definition:
         scale=int(scale or 0),
         labels=tuple(re.sub(r"''|\\[\\nr0]", lambda escape: ESCAPES[escape[0]], label) for label in LABEL.findall(full_type)),
         collation=collation or "",
-        is_padded=short_type == "char",
+        is_padded=is_mariadb and short_type == "char",
     )

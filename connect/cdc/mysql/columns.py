@@ -48,7 +48,7 @@ class Definition:
     scale: int = 0  # digits after the point, of a decimal or of a second
     labels: tuple[str, ...] = ()  # of an enum or a set
     collation: str = ""  # only from the catalog
-    is_padded: bool = False  # a CHAR; only from the catalog
+    is_padded: bool = False  # a CHAR of MariaDB; only from the catalog
 
     def selection(self, column: str) -> str:
         """Return the SQL expression that selects this column with the same text as the binary log gives."""
@@ -65,7 +65,8 @@ class Definition:
     def sortable(self, expression: str) -> str:
         """Return an SQL expression for a value of this column that compares as the column's index sorts.
 
-        The index has a CHAR with its padding, but a NO PAD collation compares it without. A tab then follows the end of a text.
+        MariaDB's index has a CHAR with its padding, but a NO PAD collation compares it without. A tab then follows the end of a
+        text. MySQL's index sorts as the collation compares.
         """
         return f"RPAD({expression}, {CHAR_LENGTH_MAX}, ' ')" if self.is_padded else expression
 
