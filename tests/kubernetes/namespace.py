@@ -183,5 +183,12 @@ class InstalledRelease:
         """Wait until exactly the release's nodes are ready, in service and in sync."""
         count = self.values.get("replicas", 3) * self.values.get("nodesPerPod", 1)
         self.kubectl(f"rollout status statefulset/{self.name} --timeout={TIMEOUT_S}s")
-        wait_for("health", lambda: self.command(f"cluster health --wait 60 --nodes {count}"))
+        option = "--allow-unchecked" if self._has_new_commands_for_old_nodes() else ""  # as docs/operations/upgrades.md says
+        wait_for("health", lambda: self.command(f"cluster health --wait 60 --nodes {count} {option}"))
         wait_for("service", lambda: [node["service"] for node in self.json("nodes list")] == ["in service"] * count)
+
+    def _has_new_commands_for_old_nodes(self) -> bool:
+        def images(component: str) -> set[str]:
+            return {pod["spec"]["containers"][0]["image"] for pod in self.pods(component)}
+
+        return os.environ["QUORUMLOG_OLD_IMAGE"] in images("node") - images("admin")

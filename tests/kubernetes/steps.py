@@ -18,7 +18,6 @@ def install(release: InstalledRelease) -> None:
     release.settle()
     outputs = [run("bash", "-eo", "pipefail", "-c", line) for line in notes.splitlines() if line.startswith("    ")]
     assert "hello" in outputs[2] and "BEGIN CERTIFICATE" in outputs[3], outputs
-    assert "healthy: 3 nodes" in release.helm("test", "--logs")
     assert [node["rack"] for node in release.json("nodes list")] == [pod["spec"]["nodeName"] for pod in release.pods()]
     search = "exec quorumlog-2 -- grep -rl /run /tmp -e"
     wait_for("no password", lambda: "first-password" not in release.kubectl("exec quorumlog-2 -- ls /run/quorumlog"))
@@ -34,6 +33,7 @@ def upgrade(release: InstalledRelease) -> None:
     release.helm("rollback", "--timeout=10m")
     assert {pod["spec"]["containers"][0]["image"] for pod in release.pods()} == {os.environ["QUORUMLOG_OLD_IMAGE"]}
     release.apply()
+    assert "healthy: 3 nodes" in release.helm("test", "--logs")
     assert release.level() == level
     release.command("features upgrade --yes")
     assert release.level() == SUPPORTED.most
