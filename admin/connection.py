@@ -239,10 +239,25 @@ class Connection:
             yield
         except BaseException as error:
             self.close()
+            if self._security.uses_tls and isinstance(error, OSError):
+                _clear_openssl_errors()
             explained = _explanation(self.address, error)
             if explained is None:
                 raise
             raise explained from error
+
+
+def _clear_openssl_errors() -> None:
+    """Empty OpenSSL's error queue of this thread, by beginning a handshake in memory.
+
+    CPython leaves a failed write there, after which reads on all other TLS connections of the thread fail with the same error
+    (python/cpython#148594).
+    """
+    import ssl
+
+    with suppress(OSError), finishing_before_exit():  # the handshake ends with SSLWantReadError
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="localhost").do_handshake()
 
 
 def _explanation(address: str, error: BaseException) -> Exception | None:

@@ -73,3 +73,13 @@ def test_rules_quotas_and_users_are_described_as_they_were_set(secured):
     assert root.quotas.describe() == [Limit({"user": None}, "producer_byte_rate", 10**9)]
     assert root.acls.describe(AclFilter(principal="User:alice")) == [RULE]
     assert sorted(root.users.all()["alice"]) == ["SCRAM-SHA-256", "SCRAM-SHA-512"]
+
+
+def test_a_failed_write_with_tls_does_not_break_the_later_connections_of_its_thread(secured):
+    """OpenSSL keeps the error for the thread, and only a handshake clears it. The contact's handshake is in another thread."""
+    with secured.admin("SASL_SSL", ALICE) as admin:
+        assert list(admin.topics.all()) == ["mine"]
+        secured.cluster.kill(1)
+        secured.cluster.start(1)
+        names = [f"{number:0200}" for number in range(1_000)]  # several writes, of which the second meets the closed connection
+        assert len(admin.metadata(names).errors) == len(names)
