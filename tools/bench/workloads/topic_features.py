@@ -35,6 +35,7 @@ GENERATED_LINE = {"InvoiceNo": "536365", "Description": "A" * 30, "Quantity": "6
 HOUR_MS = "3600000"
 SEGMENT_MS = 1_000  # of a topic that is to be compacted
 POLL_S = 0.5
+WARM_UP_KEYS = 50_000
 
 Headers = Callable[[], dict[str, str]]
 _numbers = itertools.count(1)
@@ -45,11 +46,7 @@ def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
     with contestant.fresh() as cluster:
         with Admin(cluster.bootstrap_servers) as admin:  # the default of 15 s would add much idle time to a short pass
             admin.configs.alter(ALL_BROKERS, {"log.cleaner.backoff.ms": 500})
-        deadline = time.monotonic() + (bench.scale.jvm_warm_up_s if contestant.is_jvm else 0)
-        while True:
-            _shared_costs(cluster, lines[: len(lines) // 10])
-            if time.monotonic() > deadline:
-                break
+        _warm_up(cluster, lines, bench.scale.jvm_warm_up_s if contestant.is_jvm else bench.scale.warm_up_s)
         for values in (lines[: len(lines) // 10], lines):
             case = f"{len(values):,} records"
             costs = _shared_costs(cluster, values)
@@ -64,6 +61,22 @@ def _lines(bench: Bench) -> list[bytes]:
     if bench.lines is None:
         return [json.dumps(GENERATED_LINE).encode()] * count
     return [value for _, value in order_lines(bench.lines, count)]
+
+
+def _warm_up(cluster: Cluster, values: Sequence[bytes], seconds: float) -> None:
+    """Write at the full rate to a plain and a compacted topic, whose small segments keep the cleaner busy."""
+    small = {"segment.bytes": str(16 << 20), "retention.bytes": str(64 << 20), "file.delete.delay.ms": "0"}
+    topics = [_new_topic(cluster, small | {"cleanup.policy": policy}) for policy in ("delete", "compact")]
+    writer = Writer(cluster)
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        for topic in topics:
+            for number, value in enumerate(values[:WARM_UP_KEYS]):
+                writer.send(topic, 0, b"%d" % number, value)
+        writer.flush()
+    with Admin(cluster.bootstrap_servers) as admin:
+        for topic in topics:
+            admin.topics.delete(topic)
 
 
 def _shared_costs(cluster: Cluster, values: Sequence[bytes]) -> dict[str, float]:

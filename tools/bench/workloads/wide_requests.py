@@ -19,7 +19,6 @@ from tools.bench.workloads.work import Writer, cpu_s_of
 BY_TIME, LATEST, SETTINGS = "offsets by time", "latest offsets", "DescribeConfigs"
 PARTITIONS = 3  # of a topic
 CREATED_AT_ONCE = 50
-REPEATS = 20
 
 
 def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
@@ -33,7 +32,7 @@ def measure(contestant: Contestant, bench: Bench) -> Iterator[Figure]:
             names += new_names
             requests = _requests(admin, names)
             for what, request in requests.items():
-                cpu_s = _cpu_s(cluster, request, warm_up_s / len(requests))
+                cpu_s = _cpu_s(cluster, request, warm_up_s=warm_up_s / len(requests), seconds=bench.scale.seconds)
                 yield Figure(counted(count, "topic"), what, CPU_US, 1e6 * cpu_s)
 
 
@@ -58,17 +57,21 @@ def _requests(admin: AdminClient, names: list[str]) -> dict[str, Callable[[], No
     }
 
 
-def _cpu_s(cluster: Cluster, request: Callable[[], None], warm_up_s: float) -> float:
-    """Return the CPU time of one request, after a warm-up with the same request."""
-    deadline = time.monotonic() + warm_up_s
-    while time.monotonic() < deadline:
-        request()
+def _cpu_s(cluster: Cluster, request: Callable[[], None], *, warm_up_s: float, seconds: float) -> float:
+    """Return the mean CPU time of a request that is repeated for `seconds`, after a warm-up with the same request."""
+    count = 0
 
-    def repeat() -> None:
-        for _ in range(REPEATS):
+    def repeat(duration_s: float) -> None:
+        nonlocal count
+        count = 0
+        deadline = time.monotonic() + duration_s
+        while time.monotonic() < deadline:
             request()
+            count += 1
 
-    return cpu_s_of(cluster, repeat) / REPEATS
+    repeat(warm_up_s)
+    cpu_s = cpu_s_of(cluster, lambda: repeat(seconds))
+    return cpu_s / count
 
 
 def _wait(futures: Mapping[Any, Future[Any]]) -> None:
