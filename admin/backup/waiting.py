@@ -7,7 +7,7 @@ DIRECTORY/waiting/000007/topics/TOPIC/
 """
 
 import shutil
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from operator import attrgetter
@@ -28,6 +28,7 @@ from quorumlog.wire.codes import ErrorCode
 from quorumlog.wire.fetch import MIRROR_CLIENT_ID_PREFIX
 from quorumlog.wire.ids import TopicPartition
 from quorumlog.wire.records.delay_entries import Item, as_sent
+from quorumlog.wire.records.record import Record
 from quorumlog.wire.reports import EntryRange
 
 from . import files
@@ -129,11 +130,11 @@ def _waiting_blocks(reader: Admin, partition: TopicPartition, offsets: range, cu
             records.append(as_sent(Item(index, spooled.due_ms, b"", bodies.read(spooled.size)), spooled.time_ms))
             size += spooled.size
             if len(records) == BLOCK_RECORDS or size >= BLOCK_BYTES:
-                yield Block.of(partition.partition, records)
+                yield _block_of(partition.partition, records)
                 records = []
                 size = 0
         if records:
-            yield Block.of(partition.partition, records)
+            yield _block_of(partition.partition, records)
 
 
 def _spool(bodies: IO[bytes], item: Item, time_ms: int) -> _Spooled:
@@ -196,3 +197,15 @@ def _parked_hashes(reader: Admin, partition: TopicPartition, offsets: range) -> 
     for header, batch, is_aborted in committed_batches(reader, partition, offsets):
         replay.apply(header, batch, is_aborted=is_aborted)
     return hashes
+
+
+def _block_of(partition: int, records: Sequence[Record]) -> Block:
+    """Return the block of decoded records."""
+    return Block(
+        partition,
+        [record.offset for record in records],
+        [record.timestamp for record in records],
+        [record.key for record in records],
+        [record.value for record in records],
+        [record.headers for record in records],
+    )

@@ -108,7 +108,7 @@ def _text(data: bytes, start: int) -> tuple[str, int]:
 
 
 def java_hash(text: str) -> int:
-    """Return the absolute value of Java's String.hashCode, with which Kafka selects a group's coordinator partition."""
+    """Return the absolute value of Java's hashCode of a string, with which Kafka selects a group's coordinator partition."""
     value = 0
     for (unit,) in struct.iter_unpack(">H", text.encode("utf-16-be")):
         value = (31 * value + unit) & 0xFFFFFFFF

@@ -2,10 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:  # it loads the libraries for compression
-    from quorumlog.wire.records.record import Record
 
 __all__ = ["Block"]
 
@@ -22,18 +18,6 @@ class Block:
     keys: Sequence[bytes | None]
     values: Sequence[bytes | None]
     headers: Sequence[Headers | None]
-
-    @classmethod
-    def of(cls, partition: int, records: Sequence[Record]) -> Block:
-        """Return the block of decoded records."""
-        return cls(
-            partition,
-            [record.offset for record in records],
-            [record.timestamp for record in records],
-            [record.key for record in records],
-            [record.value for record in records],
-            [record.headers for record in records],
-        )
 
     def __len__(self) -> int:
         return len(self.offsets)

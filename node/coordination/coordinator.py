@@ -201,7 +201,7 @@ def completed_future(error: ClusterError) -> Answer:
 
 
 def _java_hash(text: str) -> int:
-    """Compute Java's String.hashCode: over UTF-16 units, in 32 signed bits. As in Kafka, -2**31 becomes 0."""
+    """Compute Java's hashCode of a string: over UTF-16 units, in 32 signed bits. As in Kafka, -2**31 becomes 0."""
     data = text.encode("utf-16-be", "surrogatepass")
     value = 0
     for unit in unpack(f">{len(data) // 2}H", data):
