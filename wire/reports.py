@@ -251,7 +251,10 @@ def forks_in(report: Lineage) -> tuple[Fork, ...]:
 LINEAGE = ReportName[Lineage]("quorumlog.lineage")  # also of a subscription, for its topic
 COMPACTIONS = ReportName[list[Compaction]]("quorumlog.compaction.state")
 PURGE_SETTINGS = ("cleanup.policy", "delete.retention.ms")
-"""With COMPACTIONS, these settings tell a reader whether it has missed a tombstone. So READ on the topic is enough for them."""
+"""The names of the topic settings that say whether, and when, compaction purges tombstones.
+
+A reader needs them and the report COMPACTIONS to notice a missed tombstone, so READ on the topic is enough to describe them.
+"""
 CORRUPT_RECORDS = ReportName[list[CorruptRecords]]("quorumlog.corrupt.records")
 VERIFICATIONS = ReportName[list[Verification]]("quorumlog.scrub.state")
 COMPARISONS = ReportName[list[ReplicaComparison]]("quorumlog.comparison.state")

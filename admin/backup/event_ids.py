@@ -10,10 +10,12 @@ from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 
 from quorumlog.admin.records.block import Block, Headers
+from quorumlog.wire import event_ids
 from quorumlog.wire.delays import DELIVER_AT
 
 WINDOW = "quorumlog.dedup.window.ms"
-EVENT_ID, EVENT_SCOPE = "event-id", "quorumlog-event-scope"
+EVENT_ID = event_ids.EVENT_ID.decode()
+EVENT_SCOPE = event_ids.EVENT_SCOPE.decode()
 EXPIRED_IDS_MAX = 1_000_000  # beyond this number, the suffix does not reach back further than the window
 
 
